@@ -14,6 +14,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/cli/render"
+	"github.com/haldir-lb/haldir/internal/cli/setup"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/config/simulate"
@@ -115,8 +116,9 @@ func (c *checkCommand) run(ctx context.Context) error {
 		return c.invalidConfig(diagnostics)
 	}
 	if err != nil {
-		return usage(err)
+		return usage(withInitHint(err, c.config.Path))
 	}
+	cfg.Warnings = append(c.exampleNotice(), cfg.Warnings...)
 
 	elections, electionErrors, electionWarnings := simulate.Check(cfg, desired.Routers)
 	if len(electionErrors) > 0 {
@@ -169,8 +171,17 @@ func (c *checkCommand) run(ctx context.Context) error {
 	return failUnless(success)
 }
 
+// exampleNotice points to haldir init if the config is still the packaged example.
+func (c *checkCommand) exampleNotice() config.Diagnostics {
+	if c.as != "" || !setup.IsExample(c.config.Path) {
+		return nil
+	}
+	return config.Diagnostics{{File: load.Main(c.config.Path), Message: "this is " + exampleHint}}
+}
+
 // invalidConfig prints the errors of a configuration and ends the command with status 2.
 func (c *checkCommand) invalidConfig(list config.Diagnostics) error {
+	list = append(list, c.exampleNotice()...)
 	if c.json {
 		answer := render.CheckReport{Errors: list, Warnings: config.Diagnostics{}}
 		if err := render.PrintJSON(c.stdout, answer); err != nil {

@@ -71,7 +71,7 @@ func New(release string, stdout, stderr io.Writer) *cobra.Command {
 		newStatus(out, release), newEvents(out), newFailover(out), newFailback(out), newMaintenance(out))
 	serverCommands := append(newOverrides(out), newRealserver(out))
 	addGroup(root, "Real servers", serverCommands...)
-	addGroup(root, "Configuration",
+	addGroup(root, "Configuration", newInit(out),
 		newCheck(out), newReload(out), newConfirm(out), newRollback(out), newImport(rawStdout), newPairing(raw))
 	addGroup(root, "Finding faults", newDoctor(out), newTrace(out), newARP(out), newConnections(raw), newZero(out))
 	addGroup(root, "Rehearsals", newDrill(out, release), newLab(raw))

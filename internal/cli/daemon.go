@@ -179,8 +179,9 @@ func newDirector(out output, release string) *cobra.Command {
 	cmd := c.newRole(supervisor.Director, func(ctx context.Context, in *supervisor.Inherited) error {
 		err := c.daemon().RunDirector(ctx, in, next)
 		if refused, ok := errors.AsType[daemon.RefusedError](err); ok {
-			c.recordRefusal(refused.Err)
-			return &statusError{code: supervisor.Refused, err: prefixed(refused.Err)}
+			reason := withInitHint(refused.Err, c.config.Path)
+			c.recordRefusal(reason)
+			return &statusError{code: supervisor.Refused, err: prefixed(reason)}
 		}
 		return err
 	})

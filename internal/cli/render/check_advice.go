@@ -56,15 +56,11 @@ func poolAdvice(cfg *config.Config) string {
 		line(emptying, `panic = "1%" (the servers stay in the pool if all fail their checks)`)
 }
 
-// databasePorts are those of SQL Server, MySQL, PostgreSQL, Redis, PgBouncer and MongoDB. Their leader is often found
-// by an HTTP check, and the others must not get clients.
-var databasePorts = []uint16{1433, 3306, 5432, 6379, 6432, 27017}
-
 // servesWeb reports whether a service has an HTTP check, and nothing suggests that it needs its connections cut.
 func servesWeb(s config.Service) bool {
 	isHTTP := func(c config.Check) bool { return c.Type == "http" || c.Type == "https" }
 	checkedByHTTP := func(r config.Real) bool { return slices.ContainsFunc(s.ChecksOf(r), isHTTP) }
-	isDatabase := slices.ContainsFunc(databasePorts, func(port uint16) bool { return listensAt(s, port) })
+	isDatabase := slices.ContainsFunc(config.DatabasePorts(), func(port uint16) bool { return listensAt(s, port) })
 	mayDrain := s.Protocol == "tcp" && s.Pool.Drain > 0
 	return mayDrain && !isDatabase && slices.ContainsFunc(s.Real, checkedByHTTP)
 }

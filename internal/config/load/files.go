@@ -85,6 +85,12 @@ func readSources(path string, opt Options) ([]*source, error) {
 	return sources, nil
 }
 
+// DropIns lists the files in dropInFolder that are part of the configuration at path.
+func DropIns(path string) ([]string, error) {
+	names, err := fileNames(path)
+	return names[1:], err
+}
+
 // fileNames lists the files of the configuration at path in the order of reading. If it returns an
 // error, the list lacks the files in dropInFolder.
 func fileNames(path string) ([]string, error) {

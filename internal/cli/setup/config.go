@@ -1,0 +1,216 @@
+package setup
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/forwarding"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Config returns the text of haldir.toml.
+func (p *Plan) Config() string {
+	var f file
+	f.WriteString("# Use this same file on both nodes. man haldir.toml describes every setting.\n")
+	p.writeVRRP(&f)
+	if p.balances() {
+		p.writeService(&f)
+	}
+	if p.Sync != "" {
+		f.table("[connection_sync]", "copies open connections to the backup, so they survive a crash")
+		f.set("interface", strconv.Quote(p.Sync), "any host on this network can forge the sync, so prefer a private one")
+		f.set("id", fmt.Sprint(p.RouterID), "unique on that network")
+	}
+	return f.String()
+}
+
+func (p *Plan) writeVRRP(f *file) {
+	addresses := []string{strconv.Quote(p.VIP.String())}
+	purpose := "the virtual IP (VIP) that clients connect to"
+	for _, gateway := range p.addresses()[1:] {
+		addresses = append(addresses, strconv.Quote(gateway.String()+" dev "+gateway.Interface))
+		purpose = "the virtual IP (VIP), and the real servers' gateway"
+	}
+	priorities := fmt.Sprintf("{ %s = 150, %s = 100 }", bareKey(p.Node), bareKey(p.Other))
+
+	f.table("[[vrrp]]", "")
+	f.set("name", strconv.Quote(p.name()), "appears in the status and the log")
+	f.set("interface", strconv.Quote(p.VIP.Interface), "has to have this name on both nodes")
+	f.set("router_id", fmt.Sprint(p.RouterID), "unique on this network")
+	f.set("priority", priorities, "host names; the highest is the preferred master")
+	f.set("interval", `"100ms"`, "the backup takes over 0.36 s after a crash")
+	f.set("addresses", array(addresses), purpose)
+	if p.lingers() {
+		f.set("linger", `"30s"`, "open connections can finish after a handover")
+	}
+	if p.lingers() && !p.balances() {
+		f.set("max_pause", `"2s"`, "they also survive a brief freeze, such as a VM snapshot")
+	}
+	f.set("preempt_delay", `"30s"`, "a recovered node waits before it takes the VIP back")
+
+	switch {
+	case len(p.Inner) > 0:
+		links := slicesx.Map(p.Inner, func(name string) string { return "{ interface = " + strconv.Quote(name) + " }" })
+		f.set("track", array(links), "move the VIP if the link to the real servers fails")
+	case len(p.Ports) > 0 && !p.balances():
+		f.set("keep_if_all_down", "true", "keep the VIP even if the server is down on both nodes")
+		f.set("track", "[", "move the VIP when the server stops answering")
+		for _, port := range p.Ports {
+			fmt.Fprintf(f, "  %s,\n", p.tracker(port))
+		}
+		f.WriteString("]\n")
+	}
+}
+
+// tracker returns the tracker for one port of a proxy.
+func (p *Plan) tracker(port uint16) string {
+	var settings, check []string
+	if name := p.trackerName(port); name != "" {
+		settings = append(settings, "name = "+strconv.Quote(name))
+	}
+	if p.VIP.Addr().Is6() {
+		check = append(check, fmt.Sprintf("address = %q", p.loopback()))
+	}
+	timing := `every = "300ms"`
+	if port == p.httpPort() {
+		check = append(check, p.httpCheck(port)...)
+		timing += `, timeout = "1s"`
+	} else {
+		check = append(check, fmt.Sprintf("port = %d", port))
+	}
+	return inline(append(settings, "check = "+inline(check), timing))
+}
+
+// trackerName returns the name of the process on a port, with the port if an earlier tracker has that name.
+func (p *Plan) trackerName(port uint16) string {
+	program := p.Programs[port]
+	if !hostName().MatchString(program) { // any process can give itself any name
+		return ""
+	}
+	first, _ := slicesx.Find(p.Ports, func(other uint16) bool { return p.Programs[other] == program })
+	if first == port {
+		return program
+	}
+	return fmt.Sprintf("%s-%d", program, port)
+}
+
+// httpPort returns the port that --http checks, preferably one without TLS. It's 0 without --http.
+func (p *Plan) httpPort() uint16 {
+	if p.HTTP == "" {
+		return 0
+	}
+	if port, found := slicesx.Find(p.Ports, func(port uint16) bool { return port != httpsPort }); found {
+		return port
+	}
+	return httpsPort
+}
+
+// httpCheck returns the settings of the check for --http. With port 0, it checks each real server's own port.
+func (p *Plan) httpCheck(port uint16) []string {
+	check := []string{`type = "http"`}
+	if p.httpPort() == httpsPort { // the certificate is for the site's name, which we don't know
+		check = []string{`type = "https"`, "skip_verify = true"}
+	}
+	if port != 0 {
+		check = append(check, fmt.Sprintf("port = %d", port))
+	}
+	return append(check, "path = "+strconv.Quote(p.HTTP))
+}
+
+func (p *Plan) writeService(f *file) {
+	listen := slicesx.Map(p.Ports, func(port uint16) string {
+		return strconv.Quote(netip.AddrPortFrom(p.VIP.Addr(), port).String())
+	})
+	f.table("[[service]]", "")
+	f.set("name", strconv.Quote(p.name()), "appears in the status and the log")
+	f.set("listen", array(listen), "what clients connect to")
+	f.set("forward", strconv.Quote(p.Forward), modePurposes[p.Forward])
+	if p.Sync != "" {
+		f.set("load", `"always"`, "the backup loads it too, so it knows how busy each server is")
+	}
+	if p.servesWeb() {
+		f.set("on_failure", `"drain"`, "a server that fails its check can finish its requests")
+		f.set("drain", `"1m"`, "for up to this long")
+		f.set("panic", `"1%"`, "if all servers fail, as in a load spike, keep using them")
+	}
+
+	check := []string{`type = "tcp"`}
+	if p.HTTP != "" {
+		port := p.httpPort()
+		if slices.ContainsFunc(p.Real, func(r netip.AddrPort) bool { return r.Port() != 0 }) {
+			port = 0
+		}
+		check = p.httpCheck(port)
+	}
+	f.set("check", inline(check), "only servers that pass get new connections")
+	f.set("real", "[", "the real servers")
+	for _, server := range p.Real {
+		fmt.Fprintf(f, "  { address = %q },\n", formatReal(server))
+	}
+	f.WriteString("]\n")
+}
+
+var modePurposes = map[forwarding.Mode]string{
+	forwarding.DR:   "direct routing: the servers reply straight to the clients",
+	forwarding.TUN:  "through a tunnel: the servers reply straight to the clients",
+	forwarding.NAT:  "replies return through the master, which is the servers' gateway",
+	forwarding.SNAT: "the servers need no setup, but don't see the clients' addresses",
+}
+
+// servesWeb reports whether the VIP is for web servers. A database with an HTTP check for its leader isn't one.
+func (p *Plan) servesWeb() bool {
+	looksLikeWeb := p.HTTP != "" || slices.ContainsFunc(p.Ports, isWebPort)
+	isDatabase := func(port uint16) bool { return slices.Contains(config.DatabasePorts(), port) }
+	return looksLikeWeb && !slices.ContainsFunc(p.Ports, isDatabase)
+}
+
+// name returns the name of the virtual router and the service.
+func (p *Plan) name() string {
+	if p.servesWeb() {
+		return "web"
+	}
+	return "main"
+}
+
+func formatReal(server netip.AddrPort) string {
+	if server.Port() == 0 {
+		return server.Addr().String()
+	}
+	return server.String()
+}
+
+// file is a TOML file with a comment on each setting.
+type file struct{ strings.Builder }
+
+func (f *file) table(header, comment string) {
+	f.WriteString("\n")
+	f.line(header, comment)
+}
+
+func (f *file) set(name, value, comment string) {
+	f.line(fmt.Sprintf("%-9s = %s", name, value), comment)
+}
+
+func (f *file) line(text, comment string) {
+	if comment == "" {
+		fmt.Fprintln(f, text)
+		return
+	}
+	fmt.Fprintf(f, "%-39s  # %s\n", text, comment)
+}
+
+func array(items []string) string { return "[" + strings.Join(items, ", ") + "]" }
+
+func inline(settings []string) string { return "{ " + strings.Join(settings, ", ") + " }" }
+
+// bareKey returns a node's name as a TOML key.
+func bareKey(name string) string {
+	if hostName().MatchString(name) && !strings.Contains(name, ".") {
+		return name
+	}
+	return strconv.Quote(name)
+}

@@ -1,0 +1,101 @@
+package setup
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/util/statefile"
+)
+
+// examples has the SHA-256 sum of etc/haldir.toml in each release, because an upgrade keeps the installed one.
+var examples = []string{
+	"0da664754bec5db653f553da588decea18b127cda499d24ee577549e469db008",
+	"92560fbe0f1cc9adea99383ba5aa3697bbdc559b4e0eb718655760cb6fec9764",
+	"1207fcbef653d9d950f0f0edfbdf3e013d3d13fc81dce71b90e8da2248f4f79a",
+	"1670bc64479aade013caa277555e208860fb0a85909a395a5e218e5b6a5d0f12",
+	"9f0f43bb8789beafbc9775782313fb60abde801e05c34cf5d9aa03d6e386f229",
+	"139357504b5b90593dd603311b00a9e13e6327f264d937b463c3097e30497f3d",
+	"9088ae2122593162f22a17dfcb8df4fc94c15ab45533ceaa6e1efe5a17dac602",
+}
+
+// IsExample reports whether the config at path is nothing but the package's unedited example.
+func IsExample(path string) bool {
+	const maxSize = 1 << 20
+	main := load.Main(path)
+	info, err := os.Lstat(main)
+	if err != nil || !info.Mode().IsRegular() || info.Size() > maxSize {
+		return false
+	}
+	text, _ := os.ReadFile(main) // an unreadable file has none of the sums
+	dropIns, err := load.DropIns(main)
+	sum := fmt.Sprintf("%x", sha256.Sum256(text))
+	return err == nil && len(dropIns) == 0 && slices.Contains(examples, sum)
+}
+
+// CheckReplaceable returns an error unless the config at path is missing or the package's example.
+func CheckReplaceable(path string) error {
+	const advice = "move it away first, or add --print to only see the new config"
+	dropIns, err := load.DropIns(path)
+	if err != nil {
+		return err
+	}
+	if len(dropIns) > 0 {
+		return fmt.Errorf("%s exists, and would become part of the new config: %s", dropIns[0], advice)
+	}
+	_, err = os.Lstat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist), IsExample(path):
+		return nil
+	case err != nil:
+		return err
+	}
+	return fmt.Errorf("%s exists, and haldir init only replaces the package's unedited example: %s", path, advice)
+}
+
+// KeyPath returns the path of the pair key for the config at path.
+func KeyPath(path string) string { return filepath.Join(filepath.Dir(path), secret.PairKey) }
+
+// Write installs the config, and creates the pair key unless there is one. If it fails, it leaves no new file behind.
+func Write(path, text string) (keptKey bool, err error) {
+	if err := CheckReplaceable(path); err != nil {
+		return false, err
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return false, err
+	}
+	err = create(KeyPath(path), secret.NewKey(), 0o600)
+	keptKey = errors.Is(err, fs.ErrExist)
+	if err != nil && !keptKey {
+		return false, err
+	}
+
+	if IsExample(path) {
+		err = statefile.Install(path, []byte(text))
+	} else {
+		err = create(path, text, 0o644)
+	}
+	if err != nil && !keptKey {
+		err = errors.Join(err, os.Remove(KeyPath(path)))
+	}
+	return keptKey, err
+}
+
+// create writes a whole new file, or none.
+func create(path, text string, mode fs.FileMode) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(text)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	return nil
+}

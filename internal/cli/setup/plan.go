@@ -1,0 +1,160 @@
+// Package setup works out the first config of a pair for haldir init, and the steps that remain for the operator. It
+// refuses rather than guesses, and writes files only when everything else has succeeded.
+package setup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/forwarding"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Request is the command line, as the operator typed it.
+type Request struct {
+	VIP, Other string
+	Node       string // this node's name
+	Interface  string
+	Ports      []string
+	HTTP       string
+	Real       []string
+	Forward    forwarding.Mode
+	Gateway    string
+}
+
+// Host is what Choose needs to know about this host.
+type Host struct {
+	*facts.Host
+	Servers []facts.Server
+	// NoLinger is why this host can't linger, or nil if it can.
+	NoLinger error
+}
+
+// Plan holds everything that varies between the configs that haldir init writes.
+type Plan struct {
+	Node, Other string
+	OtherHost   string // the other node's name as typed, for scp
+	VIP         placed
+	RouterID    uint8
+	Ports       []uint16          // that clients use; empty for a plain VIP
+	Programs    map[uint16]string // the servers that listen on those ports of a proxy pair
+	HTTP        string
+	NoLinger    error
+
+	// The rest is empty unless the pair balances with LVS.
+	Real    []netip.AddrPort // with port 0 if it's the one that clients use
+	Forward forwarding.Mode
+	Gateway placed   // for NAT
+	Inner   []string // the other interfaces that lead to real servers
+	Sync    string   // the interface for the connection sync; empty if it has no IPv4 address
+}
+
+// Choose makes the plan for a request, except for its RouterID.
+func Choose(r Request, h Host) (*Plan, error) {
+	p := &Plan{Node: r.Node, OtherHost: r.Other, HTTP: r.HTTP, NoLinger: h.NoLinger}
+	var err error
+	if p.VIP, err = place(h.Host, "the VIP", r.VIP, r.Interface); err != nil {
+		return nil, err
+	}
+	if p.Other, err = otherNode(r.Node, r.Other); err != nil {
+		return nil, err
+	}
+	if p.Ports, err = parsePorts(r.Ports); err != nil {
+		return nil, err
+	}
+	if r.HTTP != "" && !strings.HasPrefix(r.HTTP, "/") {
+		return nil, fmt.Errorf("--http %q isn't a path: start it with a slash, as in --http /health", r.HTTP)
+	}
+
+	switch {
+	case len(r.Real) > 0:
+		err = p.chooseBalancing(r, h.Host)
+	case r.Forward != "" || r.Gateway != "":
+		err = errors.New("--forward and --gateway are for an LVS pair: list its real servers with --real")
+	default:
+		err = p.chooseProxy(h.Servers)
+	}
+	return p, err
+}
+
+// chooseBalancing fills in the part for an LVS pair.
+func (p *Plan) chooseBalancing(r Request, h *facts.Host) (err error) {
+	p.Forward = cmp.Or(strings.ToLower(r.Forward), forwarding.DR)
+	isNAT := p.Forward == forwarding.NAT
+	switch {
+	case !slices.Contains(forwarding.Names(), p.Forward):
+		return fmt.Errorf("--forward %q isn't a mode: use one of %s", r.Forward, strings.Join(forwarding.Names(), ", "))
+	case len(p.Ports) == 0:
+		return errors.New("an LVS pair needs the port that clients connect to: add it, as in --port 80")
+	case isNAT && r.Gateway == "":
+		return errors.New("with NAT, the real servers need a default gateway that moves with the VIP: " +
+			"add --gateway with a free address in their network")
+	case !isNAT && r.Gateway != "":
+		return errors.New("only NAT needs --gateway: add --forward nat, or leave it out")
+	case isNAT:
+		if p.Gateway, err = place(h, "the gateway", r.Gateway, ""); err != nil {
+			return err
+		}
+	}
+
+	for _, text := range r.Real {
+		server, err := p.parseReal(h, text)
+		if err != nil {
+			return err
+		}
+		p.Real = slicesx.Include(p.Real, server)
+		for _, n := range containing(networks(h), server.Addr()) {
+			if n.Interface != p.VIP.Interface {
+				p.Inner = slicesx.Include(p.Inner, n.Interface)
+			}
+		}
+	}
+
+	// Anyone on the sync's network can forge its messages, so prefer the one without clients.
+	for _, ifname := range []string{p.Gateway.Interface, p.VIP.Interface} {
+		hasIPv4 := func(a facts.Address) bool { return a.Interface == ifname && a.Prefix.Addr().Is4() }
+		if slices.ContainsFunc(h.Addresses, hasIPv4) {
+			p.Sync = cmp.Or(p.Sync, ifname)
+		}
+	}
+	return nil
+}
+
+// parseReal reads a value of --real.
+func (p *Plan) parseReal(h *facts.Host, text string) (netip.AddrPort, error) {
+	server, err := netip.ParseAddrPort(text)
+	if addr, withoutPort := netip.ParseAddr(text); withoutPort == nil {
+		server, err = netip.AddrPortFrom(addr, 0), nil
+	}
+	addr := server.Addr()
+	switch {
+	case err != nil || addr.Zone() != "":
+		return server, fmt.Errorf("--real %q isn't an IP address: write it like 192.0.2.11", text)
+	case addr == p.VIP.Addr() || addr == p.Gateway.Addr():
+		return server, fmt.Errorf("--real %s moves between the nodes: give each real server's own address", addr)
+	case len(h.Has(addr)) > 0:
+		return server, fmt.Errorf("--real %s is this host, which needs a different config: "+
+			"see docs/realserver.md#nodes-that-are-also-real-servers", addr)
+	case p.Gateway.IsValid() && !p.Gateway.Network.Contains(addr):
+		return server, fmt.Errorf("--real %s can't use the gateway %s, because it's outside %s: "+
+			"choose a gateway in the real servers' network", addr, p.Gateway.Addr(), p.Gateway.Network)
+	}
+	return server, nil
+}
+
+// addresses returns the VIP, followed by the gateway if that's a second address.
+func (p *Plan) addresses() []placed {
+	if p.Gateway.IsValid() && p.Gateway.Addr() != p.VIP.Addr() {
+		return []placed{p.VIP, p.Gateway}
+	}
+	return []placed{p.VIP}
+}
+
+func (p *Plan) balances() bool { return len(p.Real) > 0 }
+
+func (p *Plan) lingers() bool { return len(p.Ports) > 0 && p.NoLinger == nil }

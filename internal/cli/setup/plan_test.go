@@ -1,0 +1,211 @@
+package setup
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// testHost returns a host with servers such as "haproxy 0.0.0.0:80".
+func testHost(servers ...string) Host {
+	h := Host{Host: &facts.Host{}}
+	plug := func(link netif.Link, addresses ...string) {
+		h.Links = append(h.Links, link)
+		for _, a := range addresses {
+			own := netif.Address{Interface: link.Name, Prefix: netip.MustParsePrefix(a)}
+			h.Addresses = append(h.Addresses, facts.Address{Address: own})
+		}
+	}
+	running := func(name string) netif.Link { return netif.Link{Name: name, Up: true, Carrier: true} }
+	plug(netif.Link{Name: "lo", Up: true, Loopback: true}, "127.0.0.1/8", "192.0.2.200/32")
+	plug(running("eth0"), "192.0.2.2/24", "2001:db8::2/64", "fe80::2/64")
+	plug(running("eth1"), "10.1.0.2/24", "10.1.9.2/16")
+	plug(running("eth2"), "10.2.0.2/24")
+	plug(running("eth3"), "10.2.0.3/24")
+	plug(running("only6"), "2001:db8:6::2/64")
+	plug(netif.Link{Name: "unplugged", Up: true}, "10.3.0.2/24")
+	plug(netif.Link{Name: "wg0", Up: true, Carrier: true, NoARP: true}, "10.4.0.2/24")
+	for _, s := range servers {
+		program, at, _ := strings.Cut(s, " ")
+		h.Servers = append(h.Servers, facts.Server{Program: program, At: netip.MustParseAddrPort(at)})
+	}
+	return h
+}
+
+// request reads a command line of haldir init on web1.
+func request(line string) Request {
+	words := strings.Fields(line)
+	r := Request{Node: "web1", VIP: words[0], Other: words[1]}
+	single := map[string]*string{
+		"--node": &r.Node, "--interface": &r.Interface, "--http": &r.HTTP, "--forward": &r.Forward, "--gateway": &r.Gateway,
+	}
+	repeated := map[string]*[]string{"--port": &r.Ports, "--real": &r.Real}
+	for flag := range slices.Chunk(words[2:], 2) {
+		if list := repeated[flag[0]]; list != nil {
+			*list = append(*list, flag[1])
+		} else {
+			*single[flag[0]] = flag[1]
+		}
+	}
+	return r
+}
+
+func choose(t *testing.T, line string, h Host) *Plan {
+	t.Helper()
+	p, err := Choose(request(line), h)
+	testenv.Must(t, err)
+	p.RouterID = 100
+	return p
+}
+
+// loadText requires a config without warnings.
+func loadText(t *testing.T, text, node string) *config.Config {
+	t.Helper()
+	cfg, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: text}}, load.Options{Node: node})
+	if err != nil || len(cfg.Faults)+len(cfg.Warnings) > 0 {
+		t.Fatalf("%s\nhas the error %v, or warnings in %+v", text, err, cfg)
+	}
+	return cfg
+}
+
+const (
+	haproxy = "haproxy 0.0.0.0:80"
+	lvs     = "192.0.2.100 web2 --port 80 --real "
+)
+
+func TestChoices(t *testing.T) {
+	tests := []struct {
+		line         string
+		servers      []string
+		want, absent string // parts of the config, separated by |
+	}{
+		{"192.0.2.100 web2", []string{haproxy, "sshd 0.0.0.0:22"},
+			`interface = "eth0"|["192.0.2.100/24"]|{ web1 = 150, web2 = 100 }|name = "haproxy", check = { port = 80 }`, "22"},
+		{"192.0.2.100/24 web2.example.com.", nil, `/24"]|web2 = 100`, "track|linger|max_pause"},
+		{"192.0.2.100/32 web2 --node web1.example.com", nil, `/32"]|"web1.example.com" = 150`, ""},
+		{"10.1.0.100 web2", nil, `"eth1"|10.1.0.100/24`, ""},
+		{"10.2.0.100 web2 --interface eth3", nil, `"eth3"`, ""},
+		{"2001:db8::100 web2", []string{"nginx 0.0.0.0:80", "nginx [::]:80"}, `::100/64|address = "::1", port = 80`, ""},
+		{"192.0.2.100 web2", []string{haproxy, "haproxy 0.0.0.0:443", "haproxy 0.0.0.0:8404"},
+			`"haproxy", check = { port = 80 }|"haproxy-443", check = { port = 443 }`, "8404"},
+		{"192.0.2.100 web2", []string{"caddy 127.0.0.1:2019", "caddy [::]:8080"}, "port = 8080", "2019"},
+		{"192.0.2.100 web2", []string{"haproxy 0.0.0.0:5000", "postgres 0.0.0.0:5432"}, "port = 5000", "5432"},
+		{"192.0.2.100 web2", []string{"mariadbd 127.0.0.1:3306"}, "", "track"},
+		{"192.0.2.100 web2 --port 8080 --port 8080", []string{haproxy, "java [::]:8080"}, `"java"`, "haproxy|java-8080"},
+		{"192.0.2.100 web2 --port 80", []string{`a"b 0.0.0.0:80`}, "{ check = { port = 80 }", ""},
+		{`192.0.2.100 web2 --port 443 --port 80 --http /a"b`, nil, `type = "http", port = 80, path = "/a\"b"`, "https"},
+		{"192.0.2.100 web2 --port 443 --http /up", nil, `type = "https", skip_verify = true, port = 443`, ""},
+
+		{lvs + "192.0.2.11", []string{"postgres 0.0.0.0:5432"}, `"dr"|"tcp"|on_failure|panic|[connection_sync]`, "track"},
+		{lvs + "10.2.0.11 --forward TUN", nil, `"tun"|{ interface = "eth2" }`, ""},
+		{lvs + "10.1.0.11:8080 --forward nat --gateway 10.1.0.1 --http /up", nil,
+			`"10.1.0.1/24 dev eth1"|"10.1.0.11:8080"|{ type = "http", path = "/up" }`, ""},
+		{lvs + "192.0.2.11 --forward nat --gateway 192.0.2.100", nil, `["192.0.2.100/24"]`, "track"},
+		{"192.0.2.100 web2 --port 5432 --http /leader --real 192.0.2.11", nil, "linger", "on_failure|panic"},
+		{"192.0.2.100 web2 --port 25 --real 192.0.2.11", nil, "linger", "on_failure|panic"},
+		{"2001:db8::100 web2 --port 80 --real 2001:db8::11", nil, `"[2001:db8::100]:80"|[connection_sync]`, ""},
+		{"2001:db8:6::100 web2 --port 80 --real 2001:db8:6::11", nil, "linger", "connection_sync|always"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.line, func(t *testing.T) {
+			p := choose(t, tt.line, testHost(tt.servers...))
+			text := p.Config()
+			loadText(t, text, p.Node)
+			for part := range strings.SplitSeq(tt.want, "|") {
+				if !strings.Contains(text, part) {
+					t.Errorf("%s\nlacks %s", text, part)
+				}
+			}
+			for part := range strings.SplitSeq(tt.absent, "|") {
+				if part != "" && strings.Contains(text, part) {
+					t.Errorf("%s\nhas %s", text, part)
+				}
+			}
+		})
+	}
+}
+
+func TestRefusals(t *testing.T) {
+	tests := []struct {
+		line, server, want string
+	}{
+		{"198.51.100.1 web2", "", "outside this host's networks: this host has 192.0.2.0/24 on eth0, 2001:db8::/64 on eth0"},
+		{"10.4.0.100 web2", "", "outside"},
+		{"fe80::100 web2", "", "outside"},
+		{"127.0.0.2 web2", "", "outside"},
+		{"192.0.2.100 web2 --interface eth1", "", `outside the networks on "eth1"`},
+		{"192.0.2.0 web2", "", "network address"},
+		{"2001:db8:: web2", "", "network address"},
+		{"192.0.2.255 web2", "", "broadcast address"},
+		{"192.0.2.2 web2", "", "belongs to this host, on eth0"},
+		{"192.0.2.200 web2", "", "belongs to this host, on lo"},
+		{"192.0.2.100/22 web2", "", "leave out the prefix"},
+		{"192.0.2.100:80 web2", "", "add --port 80"},
+		{"web2 192.0.2.100", "", "isn't an IP address"},
+		{"10.2.0.100 web2", "", "--interface"},
+		{"10.3.0.100 web2", "", "unplugged is down"},
+
+		{"192.0.2.100 WEB1.example.com", "", "this node's name"},
+		{"192.0.2.100 root@web2", "", "isn't a valid host name"},
+		{"192.0.2.100 -oProxyCommand", "", "isn't a valid host name"},
+		{"192.0.2.100 192.0.2.3", "", "not by the address"},
+		{"192.0.2.100 web2 --node localhost", "", "hostnamectl"},
+
+		{"192.0.2.100 web2", "postgres 192.0.2.2:5432", "docs/tracking.md#following-a-leader"},
+		{"192.0.2.100 web2 --port 6379", "redis-server 0.0.0.0:6379", "is a database"},
+		{"192.0.2.100 web2", "haproxy 192.0.2.2:80", "use bind *:80"},
+		{"192.0.2.100 web2", "nginx 192.0.2.100:80", "use listen 80"},
+		{"2001:db8::100 web2", haproxy, "bind :::80 v4v6"},
+		{"192.0.2.100 web2", "haproxy 0.0.0.0:5000,haproxy 0.0.0.0:7000", "port 5000, haproxy on port 7000: choose"},
+		{"192.0.2.100 web2 --port 65536", "", "1 to 65535"},
+		{"192.0.2.100 web2 --http /up", "", "needs a port"},
+		{"192.0.2.100 web2 --http http://web/up", haproxy, "start it with a slash"},
+
+		{"192.0.2.100 web2 --forward nat", "", "--real"},
+		{"192.0.2.100 web2 --real 192.0.2.11", haproxy, "--port 80"},
+		{lvs + "rs1", "", "isn't an IP address"},
+		{lvs + "192.0.2.100", "", "moves between the nodes"},
+		{lvs + "192.0.2.2", "", "is this host"},
+		{lvs + "192.0.2.11 --forward masq", "", "dr, tun, nat, snat"},
+		{lvs + "10.1.0.11 --forward nat", "", "add --gateway"},
+		{lvs + "10.1.0.11 --gateway 10.1.0.1", "", "add --forward nat"},
+		{lvs + "10.1.0.11 --forward nat --gateway 10.1.0.2", "", "the gateway 10.1.0.2 already belongs"},
+		{lvs + "10.2.0.11 --forward nat --gateway 10.1.0.1", "", "outside 10.1.0.0/24"},
+	}
+	for _, tt := range tests {
+		servers := strings.FieldsFunc(tt.server, func(r rune) bool { return r == ',' })
+		_, err := Choose(request(tt.line), testHost(servers...))
+		if err == nil || !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%s: got %v, want %q", tt.line, err, tt.want)
+		}
+	}
+}
+
+func TestKeepalivedMasterIsPointedToTheImport(t *testing.T) {
+	h := testHost()
+	h.Rivals = []string{"keepalived"}
+	_, err := Choose(request("192.0.2.2 web2"), h)
+	if err == nil || !strings.Contains(err.Error(), "haldir import keepalived") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestHostThatCannotLingerGetsNeitherSetting(t *testing.T) {
+	h := testHost(haproxy)
+	h.NoLinger = errors.New("this kernel lacks a module")
+	p := choose(t, "192.0.2.100 web2", h)
+	if v := loadText(t, p.Config(), "web1").VRRP[0]; v.Linger != 0 || v.MaxPause != 0 || len(v.Track) != 1 {
+		t.Errorf("got\n%s", p.Config())
+	}
+	if !strings.Contains(p.Choices(), "can't linger: this kernel lacks a module") {
+		t.Errorf("the choices are\n%s", p.Choices())
+	}
+}

@@ -1,0 +1,91 @@
+package setup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/daemon/preflight"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+const (
+	httpPort  = 80
+	httpsPort = 443
+)
+
+func isWebPort(port uint16) bool { return port == httpPort || port == httpsPort }
+
+// chooseProxy finds the servers on this host that the VIP is for.
+func (p *Plan) chooseProxy(servers []facts.Server) (err error) {
+	if len(p.Ports) == 0 {
+		if p.Ports, err = proxyPorts(servers); err != nil {
+			return err
+		}
+	}
+	if len(p.Ports) == 0 && p.HTTP != "" {
+		return errors.New("--http needs a port, and no known proxy is listening: add one, as in --port 80")
+	}
+
+	p.Programs = make(map[uint16]string)
+	for _, port := range p.Ports {
+		onPort := slicesx.Filter(servers, func(s facts.Server) bool { return s.At.Port() == port })
+		if len(onPort) == 0 {
+			continue // it may not be installed yet, and the trial of its tracker says so
+		}
+		server, everywhere := slicesx.Find(onPort, func(s facts.Server) bool {
+			return s.Accepts(p.VIP.Addr()) && s.Accepts(p.loopback())
+		})
+		if !everywhere {
+			server = onPort[0]
+		}
+		switch {
+		case preflight.IsDatabase(server):
+			return databaseError(server)
+		case !everywhere:
+			return fmt.Errorf("%s listens only on %s, but both clients and haldir's tracker have to reach it: %s",
+				cmp.Or(server.Program, "a server"), server.At, preflight.HowToListen(server, p.VIP.Addr()))
+		}
+		p.Programs[port] = server.Program
+	}
+	return nil
+}
+
+// proxyPorts returns the ports on which a well-known proxy serves clients, or none if there's no such proxy.
+func proxyPorts(servers []facts.Server) ([]uint16, error) {
+	public := slicesx.Filter(servers, func(s facts.Server) bool { return !s.At.Addr().IsLoopback() })
+	var ports []uint16
+	var names []string
+	for _, s := range slicesx.Filter(public, preflight.IsProxy) {
+		ports = slicesx.Include(ports, s.At.Port())
+		names = slicesx.Include(names, fmt.Sprintf("%s on port %d", s.Program, s.At.Port()))
+	}
+	web := slicesx.Filter(ports, isWebPort)
+	database := slices.IndexFunc(public, preflight.IsDatabase)
+	switch {
+	case len(web) > 0: // the other ports are usually for statistics
+		return web, nil
+	case len(ports) > 1:
+		return nil, fmt.Errorf("found %s: choose the ports that clients use with --port", phrase.List(names, maxListed))
+	case len(ports) == 0 && database >= 0:
+		return nil, databaseError(public[database])
+	}
+	return ports, nil
+}
+
+func databaseError(s facts.Server) error {
+	return fmt.Errorf("%s on port %d is a database, so the VIP has to follow its leader, "+
+		"and haldir init can't set that up: see docs/tracking.md#following-a-leader", s.Program, s.At.Port())
+}
+
+// loopback returns the address at which trackers check the proxy, in the VIP's family.
+func (p *Plan) loopback() netip.Addr {
+	if p.VIP.Addr().Is6() {
+		return netip.IPv6Loopback()
+	}
+	return netip.AddrFrom4([4]byte{127, 0, 0, 1})
+}

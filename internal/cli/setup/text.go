@@ -1,0 +1,139 @@
+package setup
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/forwarding"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+const maxListed = 10
+
+// Choices returns a line for each thing that haldir init has worked out or left out.
+func (p *Plan) Choices() string {
+	var b strings.Builder
+	line := func(topic, format string, args ...any) {
+		fmt.Fprintf(&b, "%-12s%s\n", topic+":", fmt.Sprintf(format, args...))
+	}
+	line("VIP", "%s on %s; no other host answers for it", p.VIP.Prefix, p.VIP.Interface)
+	if p.Gateway.IsValid() {
+		line("Gateway", "%s on %s; it moves with the VIP", p.Gateway.Prefix, p.Gateway.Interface)
+	}
+	line("Nodes", "%s (this host, preferred) and %s", p.Node, p.Other)
+	line("Router ID", "%d, which no one else advertises on %s", p.RouterID, p.VIP.Interface)
+
+	check := "TCP"
+	if p.HTTP != "" {
+		check = "a request for " + p.HTTP
+	}
+	switch {
+	case p.balances():
+		servers := phrase.List(slicesx.Map(p.Real, formatReal), maxListed)
+		line("Balancing", "%s to %s; checked by %s", strings.ToUpper(p.Forward), servers, check)
+	case len(p.Ports) == 0:
+		line("Server", "found no known proxy, so this is a plain VIP with no tracker or linger. "+
+			"To track a server, use --port")
+	default:
+		servers := slicesx.Map(p.Ports, func(port uint16) string {
+			return fmt.Sprintf("%s on port %d", cmp.Or(p.Programs[port], "nothing yet"), port)
+		})
+		line("Server", "%s; checked by %s", phrase.List(servers, maxListed), check)
+	}
+
+	if len(p.Ports) > 0 && p.NoLinger != nil {
+		line("Linger", "left out, along with max_pause, because this host can't linger: %v", p.NoLinger)
+	}
+	if p.balances() && p.Sync == "" {
+		line("Sync", "left out, because the connection sync needs an IPv4 address on %s", p.VIP.Interface)
+	}
+	return b.String()
+}
+
+// Site is where the config goes, and how that differs from what haldir.service expects.
+type Site struct {
+	Path       string
+	Unwritten  bool // the operator still has to save the config and create the key
+	CustomPath bool
+	CustomNode bool // this node's name isn't its host name
+}
+
+// Step is something for the operator to do.
+type Step struct {
+	What     string
+	Commands []string
+}
+
+// Steps returns what's left to do, in order.
+func (r *Result) Steps(site Site) (steps []Step) {
+	add := func(what string, commands ...string) { steps = append(steps, Step{what, commands}) }
+	config, key := shellWord(site.Path), shellWord(KeyPath(site.Path))
+	directory := shellWord(filepath.Dir(site.Path) + "/")
+	configFlag := ""
+	if site.CustomPath {
+		configFlag = " -c " + config
+	}
+
+	if site.Unwritten {
+		add("Save the config as "+site.Path+". Then create the pair key, unless you already have one:",
+			"[ -e "+key+" ] || haldir pair key > "+key)
+	}
+	if len(r.Firewall) > 0 {
+		add("On both nodes, open the firewall:", r.Firewall...)
+	}
+	add(fmt.Sprintf("Install haldir on %s. Then, on %s, copy both files there. If you copy them another way, "+
+		"make sure only root can read the pair key:", r.Other, r.Node),
+		fmt.Sprintf("scp -p %s %s %s:%s", config, key, r.OtherHost, directory))
+	if site.CustomPath || site.CustomNode {
+		for _, node := range []string{r.Node, r.Other} {
+			flags := configFlag
+			if site.CustomNode {
+				flags += " --node " + node
+			}
+			add("On "+node+", check the host and start the daemon by hand, since the systemd unit lacks these flags:",
+				"haldir check --director"+flags, "haldir run"+flags)
+		}
+	} else {
+		add("On both nodes, check the host and start haldir:", "haldir check --director", "systemctl enable --now haldir")
+	}
+
+	switch r.Forward {
+	case forwarding.DR, forwarding.TUN:
+		var copies []string
+		for _, server := range r.Real {
+			copies = slicesx.Include(copies, fmt.Sprintf("scp %s %s:/etc/haldir/haldir.toml", config, scpHost(server.Addr())))
+		}
+		add("Install haldir on the real servers. Then, on "+r.Node+", copy the config there:", copies...)
+		add("On each real server, have haldir set up the VIP. Your server has to listen on all addresses:",
+			"systemctl enable --now haldir-realserver")
+	case forwarding.NAT:
+		add("On each real server, change the default gateway, and also save it in the network settings. "+
+			"This reroutes SSH from other networks too, so use a console or log in from a node:",
+			"ip route replace default via "+r.Gateway.Addr().String())
+	}
+	// Only a node that has the pair key notices that the other one lacks it.
+	add("On "+r.Node+", check that the status starts with OK, which takes a few seconds:", "haldir status")
+	return steps
+}
+
+func scpHost(addr netip.Addr) string {
+	if addr.Is6() {
+		return shellWord("[" + addr.String() + "]")
+	}
+	return addr.String()
+}
+
+var plainWord = lazyregexp.New(`^[\w./+=,@-]+$`)
+
+// shellWord quotes a text if the shell would interpret it.
+func shellWord(text string) string {
+	if plainWord().MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}

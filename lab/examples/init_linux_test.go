@@ -1,0 +1,240 @@
+package examples
+
+import (
+	"net"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/testutil/testsite"
+)
+
+var (
+	printedStep    = regexp.MustCompile(`(?m)^\d+\. (.*)\n((?:  +.*\n)+)`)
+	scpDestination = regexp.MustCompile(`^scp (?:-p )?(.*) (\S+):\S+$`)
+)
+
+// followInit runs haldir init on web1, and then each step that it prints. It finds the real servers by their address.
+func (s *site) followInit(arguments string, realServers ...string) {
+	web1 := s.hosts["web1"]
+	out := web1.run("haldir init " + arguments)
+	s.Log(out)
+	if strings.Contains(out, "fix this") {
+		s.Fatal("haldir init has found a problem")
+	}
+	for _, step := range printedStep.FindAllStringSubmatch(out, -1) {
+		where := []string{"web1"}
+		switch {
+		case strings.HasPrefix(step[1], "On both nodes"):
+			where = []string{"web1", "web2"}
+		case strings.HasPrefix(step[1], "On each real server"):
+			where = realServers
+		}
+		for _, name := range where {
+			for command := range strings.Lines(step[2]) {
+				s.hosts[name].paste(strings.TrimSpace(command))
+			}
+		}
+	}
+	for _, name := range []string{"web1", "web2"} {
+		s.hosts[name].repeatUntil("haldir check --director", "no warning or advice", func(out string, err error) bool {
+			return err == nil && !strings.Contains(out, "warning") && !strings.Contains(out, "Worth setting")
+		})
+	}
+}
+
+// paste runs a printed command. It stands in for scp, and waits for the status.
+func (h host) paste(command string) {
+	if copied := scpDestination.FindStringSubmatch(command); copied != nil {
+		for path := range strings.FieldsSeq(copied[1]) {
+			h.site.hosts[copied[2]].Write(path, h.run("cat "+path), 0o600)
+		}
+		return
+	}
+	if command == "haldir status" {
+		h.await(command, "OK: web1")
+		return
+	}
+	h.run(command)
+}
+
+// open returns a connection to the VIP that has worked once.
+func (c echoClient) open() net.Conn {
+	var conn net.Conn
+	c.site.Await("a connection to the VIP", func() (string, bool) {
+		var err error
+		if conn, err = c.connect(); err == nil {
+			c.site.Cleanup(func() { _ = conn.Close() })
+			err = echo(conn)
+		}
+		if err != nil {
+			return err.Error(), false
+		}
+		return "", true
+	})
+	return conn
+}
+
+// handOverAndCrash requires that a connection survives a handover, and that web1 serves again when web2 loses power.
+// It returns a connection that was opened through web2.
+func (s *site) handOverAndCrash(client echoClient, beforeCrash func(net.Conn)) net.Conn {
+	first := client.open()
+	s.hosts["web1"].run("haldir failover")
+	if err := echo(first); err != nil {
+		s.Fatalf("after the handover: %v", err)
+	}
+	second := client.open()
+	s.hosts["web1"].await("haldir status", "OK: web2")
+	beforeCrash(second)
+	s.hosts["web2"].LosePower()
+	client.open()
+	return second
+}
+
+const echoProxy = "listen web\n mode tcp\n bind *:80\n timeout client 1m\n timeout server 1m\n server a 127.0.0.1:7\n"
+
+func TestInitMakesAProxyPair(t *testing.T) {
+	firewalls := map[string]func(h host){
+		"ufw": func(h host) { h.run("ufw logging off; ufw --force enable") },
+		"firewalld": func(h host) {
+			h.run("mkdir -p /run/dbus; dbus-daemon --system --fork")
+			h.Start("firewalld --nofork --nopid --log-target console")
+			h.await("firewall-cmd --state", "running")
+		},
+	}
+	for program, enable := range firewalls {
+		t.Run(program, func(t *testing.T) {
+			t.Parallel()
+			testenv.Long(t)
+			testenv.Program(t, "haproxy", "haproxy")
+			testenv.Program(t, "firewall", program)
+			s := newSite(t)
+			for name, address := range map[string]string{"web1": "192.0.2.2/24", "web2": "192.0.2.3/24"} {
+				h := s.server(name).plug("ens18", "lan", address)
+				go serveEcho(h.Listen("127.0.0.1:7"))
+				h.Write("/etc/haproxy/haproxy.cfg", echoProxy, 0o644)
+				h.run("systemctl start haproxy")
+				h.await("ss -Hltn sport 80", "LISTEN")
+				enable(h)
+			}
+			web1 := s.hosts["web1"]
+			s.followInit("192.0.2.100 web2")
+			s.handOverAndCrash(echoClient{s.host("client").plug("eth0", "lan", "192.0.2.7/24")}, func(net.Conn) {})
+
+			web1.run("systemctl stop haproxy")
+			web1.await("haldir status | grep -o 'haproxy is down'", "haproxy is down")
+		})
+	}
+}
+
+func TestInitMakesADRPair(t *testing.T) {
+	s, client := newInitSite(t)
+	go serveEcho(s.realServer("lan", "192.0.2.11").Listen(":80"))
+	s.followInit("192.0.2.100 web2 --port 80 --real 192.0.2.11", "192.0.2.11")
+	s.expectLVSConnectionsSurvive(client)
+}
+
+func TestInitMakesANATPair(t *testing.T) {
+	s, client := newInitSite(t)
+	s.hosts["web1"].plug("eth1", "inner", "10.1.0.2/24")
+	s.hosts["web2"].plug("eth1", "inner", "10.1.0.3/24")
+	go serveEcho(s.realServer("inner", "10.1.0.11").Listen(":8080"))
+	for _, name := range []string{"web1", "web2"} {
+		s.hosts[name].run(`nft 'add table inet filter
+			add chain inet filter input { type filter hook input priority 0; policy drop; }
+			add rule inet filter input iifname lo accept
+			add rule inet filter input ct state established accept
+			add chain inet filter forward { type filter hook forward priority 0; policy drop; }'`)
+	}
+	s.followInit("192.0.2.100 web2 --port 80 --real 10.1.0.11:8080 --forward nat --gateway 10.1.0.1", "10.1.0.11")
+	s.expectLVSConnectionsSurvive(client)
+}
+
+func newInitSite(t *testing.T) (*site, echoClient) {
+	testenv.Long(t)
+	testenv.IPVS(t)
+	s := newSite(t)
+	s.server("web1").plug("eth0", "lan", "192.0.2.2/24")
+	s.server("web2").plug("eth0", "lan", "192.0.2.3/24")
+	return s, echoClient{s.host("client").plug("eth0", "lan", "192.0.2.7/24")}
+}
+
+// realServer adds a machine that commands can name by its address.
+func (s *site) realServer(lan, address string) host {
+	s.hosts[address] = s.server("rs1").plug("eth0", lan, address+"/24")
+	return s.hosts[address]
+}
+
+func (s *site) expectLVSConnectionsSurvive(client echoClient) {
+	awaitSync := func(conn net.Conn) {
+		s.Await("web1 to learn the connection", func() (string, bool) {
+			testenv.Must(s, echo(conn))
+			table := s.hosts["web1"].run("ipvsadm -Lnc")
+			return table, regexp.MustCompile(`ESTABLISHED +` + conn.LocalAddr().String()).MatchString(table)
+		})
+	}
+	if err := echo(s.handOverAndCrash(client, awaitSync)); err != nil {
+		s.Errorf("after the crash: %v", err)
+	}
+}
+
+func TestInitLooksAtTheNetwork(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	s := newSite(t)
+	web1 := s.host("web1")
+	web1.Plug("eth0", "lan", "192.0.2.2/24", "2001:db8::2/64")
+	other := s.host("lvs1")
+	other.Plug("eth0", "lan", "192.0.2.9/24", "2001:db8::9/64")
+	other.Write(testsite.ConfigPath, strings.Replace(remediesFile, "router_id = 100", "router_id = 101", 1), 0o644)
+	other.Start("haldir run")
+	other.await("ip -o address show to 192.0.2.100 | grep -o inet", "inet")
+
+	for vip, want := range map[string]string{
+		"192.0.2.100": "haldir import keepalived",
+		"192.0.2.9":   "in use by the host with MAC address 02:00:c0:00:02:09",
+		"2001:db8::9": "in use by the host",
+	} {
+		out, err := web1.Try("haldir init " + vip + " web2")
+		if testsite.ExitStatus(err) != 2 || !strings.Contains(out, want) {
+			t.Errorf("%s: got %v and %s, want %q", vip, err, out, want)
+		}
+	}
+	if out := web1.run("haldir init --print 192.0.2.101 web2 2>/dev/null"); !strings.Contains(out, "router_id = 102") {
+		t.Errorf("with router ID 101 in use, got\n%s", out)
+	}
+	if files := web1.run("ls /etc/haldir"); files != "" {
+		t.Errorf("haldir init has left %s", files)
+	}
+}
+
+func TestForgottenPairKeyLeavesOneMaster(t *testing.T) {
+	t.Parallel()
+	testenv.Long(t)
+	s := newSite(t)
+	web1, web2 := s.host("web1"), s.host("web2")
+	web1.Plug("eth0", "lan", "2001:db8::2/64")
+	web2.Plug("eth0", "lan", "2001:db8::3/64")
+	web1.run("haldir init 2001:db8::100 web2")
+	web2.Write(testsite.ConfigPath, web1.run("cat "+testsite.ConfigPath), 0o644)
+	web1.Start("haldir run")
+	web2.Start("haldir run")
+	web1.await("haldir status | grep -o 'copy the pair key'", "copy the pair key")
+	web2.await("haldir status", "OK: web1")
+}
+
+func TestCheckAndRunPointToInit(t *testing.T) {
+	t.Parallel()
+	h := newSite(t).host("web1").plug("eth0", "lan", "192.0.2.2/24")
+	expectHint := func(situation string) {
+		for _, command := range []string{"haldir check", "haldir check --director", "haldir run"} {
+			if out, _ := h.Try(command); !strings.Contains(out, "run haldir init") {
+				t.Errorf("%s with %s: %s", command, situation, out)
+			}
+		}
+	}
+	expectHint("no config")
+	h.Write(testsite.ConfigPath, testenv.Page(t, "etc/haldir.toml"), 0o644)
+	expectHint("the example")
+}
