@@ -84,7 +84,8 @@ func (r *Result) Steps(site Site) (steps []Step) {
 			"[ -e "+key+" ] || haldir pair key > "+key)
 	}
 	if len(r.Firewall) > 0 {
-		add("On both nodes, open the firewall:", r.Firewall...)
+		add("On both nodes, open the firewall for the other node and for clients. "+
+			"Skip a port that you've already opened the way you want:", r.Firewall...)
 	}
 	add(fmt.Sprintf("Install haldir on %s. Then, on %s, copy both files there. If you copy them another way, "+
 		"make sure only root can read the pair key:", r.Other, r.Node),
