@@ -131,7 +131,7 @@ func (s SMTP) checkStartTLS(ctx context.Context, t Target, conn *session, talk *
 		return failure(ReasonMalformed, "more than the answer to STARTTLS")
 	}
 	if err := client.handshake(ctx, conn, t); err != nil {
-		return handshakeResult(err)
+		return client.handshakeFailure(ctx, err)
 	}
 
 	talk = newDialogue(conn.secure, talk.helo)

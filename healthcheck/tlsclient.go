@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/util/systemca"
 )
 
 // TLS holds the TLS options of a check. It is part of all Specs that use TLS.
@@ -25,7 +27,7 @@ type TLS struct {
 	// the directive go:debug x509negativeserial=1.
 	SkipVerify bool `json:"skip_verify,omitempty"`
 	// CA is the absolute path of a PEM file with the trusted authorities. It is read again when it changes.
-	// If it is empty, the authorities of the system are used.
+	// If it is empty, the authorities of the system are used, which Go loads only once per process.
 	CA string `json:"ca,omitempty"`
 	// Certificate and Key are the absolute paths of PEM files with the client certificate, for servers that
 	// request one. They are read again when they change. Key defaults to Certificate.
@@ -149,7 +151,7 @@ func (c *tlsClient) handshake(ctx context.Context, conn *session, t Target) erro
 func (c *tlsClient) overTLS(talk func(ctx context.Context, t Target, conn *session) Result) Checker {
 	return overTCP(func(ctx context.Context, now time.Time, t Target, conn *session) Result {
 		if err := c.handshake(ctx, conn, t); err != nil {
-			return handshakeResult(err)
+			return c.handshakeFailure(ctx, err)
 		}
 		state := conn.secure.ConnectionState()
 		r := talk(ctx, t, conn)
@@ -200,6 +202,15 @@ func (c *tlsClient) checkExpiry(now time.Time, state tls.ConnectionState, r Resu
 		return failure(ReasonExpires, detail)
 	case c.ExpiryWarning > 0 && left < time.Duration(c.ExpiryWarning):
 		return Result{Outcome: Pass, Reason: ReasonExpires, Detail: detail, Warning: true}
+	}
+	return r
+}
+
+// handshakeFailure returns the result for an error from handshake, with advice if the system's CAs may be out of date.
+func (c *tlsClient) handshakeFailure(ctx context.Context, err error) Result {
+	r := handshakeResult(err)
+	if c.CA == "" {
+		r.Detail += systemca.Advice(ctx, err)
 	}
 	return r
 }

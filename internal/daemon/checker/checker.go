@@ -17,6 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/vipprobe"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/systemca"
 )
 
 const (
@@ -55,7 +56,7 @@ func Run(ctx context.Context, o Options) error {
 	loop, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ended := make(chan error, 1)
-	go func() { ended <- s.runner.Run(loop) }()
+	go func() { ended <- s.runner.Run(systemca.InDaemon(loop)) }()
 
 	// The director answers a hello with the targets.
 	s.send(supervisor.KindHello, "", supervisor.NewHello())

@@ -20,6 +20,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/script"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/systemca"
 )
 
 // defaultTimeout is the longest time for which a program without a timeout delays other hooks. It is also the timeout
@@ -173,7 +174,8 @@ func Post(ctx context.Context, to string, body []byte) error {
 		if !ofNetwork && revealsSecret(err.Error(), request.URL) {
 			return errors.New("the error is hidden, because it repeats a part of the URL")
 		}
-		return errors.New(safetext.Line(err.Error(), script.LineLimit))
+		advice := systemca.Advice(systemca.InDaemon(ctx), err) // only the daemon sends notifications
+		return errors.New(safetext.Line(err.Error(), script.LineLimit) + advice)
 	}
 	defer func() { _ = response.Body.Close() }()
 	answer, _ := io.ReadAll(io.LimitReader(response.Body, maxResponse))
