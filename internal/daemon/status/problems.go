@@ -208,13 +208,9 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 	}
 	if r.Flapping {
 		moves := v.Unplanned[r.Name]
-		remedy := "a longer preempt_delay or preempt = false damps the moves"
-		if moves.MissedAdverts {
-			remedy = "if the master kept running, " + pairverdict.FindLoss
-		}
 		addf("virtual router %q is flapping: failures have moved it at least %d times in %.0f minutes; the last: %s%s",
 			r.Name, alertlog.FlappingMoves, alertlog.FlappingPeriod.Minutes(), moves.Cause,
-			phrase.Remedy("haldir events shows each cause; "+remedy))
+			phrase.Remedy("haldir events shows each cause; "+v.flappingRemedy(r.Name, moves)))
 	}
 	if p := r.Peer; p != nil && heardLately(p) {
 		ahead := p.Ahead.Duration().Round(100 * time.Millisecond)
@@ -248,6 +244,25 @@ func (v *View) routerProblems(addf func(string, ...any), r api.RouterStatus) {
 	}
 	v.addressProblems(addf, r)
 	v.conflictProblems(addf, r)
+}
+
+// flappingRemedy returns the settings that can stop a virtual router from flapping, depending on what moved it last.
+func (v *View) flappingRemedy(router string, moves alertlog.Moves) string {
+	block, _ := slicesx.Find(v.Config.VRRP, func(b config.VRRP) bool { return b.Name == config.Block(router) })
+	if moves.MissedAdverts {
+		remedy := "if the master kept running, " + pairverdict.FindLoss
+		if len(block.Peers) == 0 {
+			remedy += "; if the network loses multicast, as Wi-Fi does, set peers to switch to unicast"
+		}
+		return remedy
+	}
+	const delay = "a longer preempt_delay or preempt = false makes the VIP move less often"
+	hasFall := func(t config.Tracker) bool { return t.Check != nil }
+	if !slices.ContainsFunc(v.Config.Trackers(block), hasFall) {
+		return delay
+	}
+	return "if a tracker fails only while its server restarts, for example from a notify script, " +
+		"raise the tracker's fall to outlast the restart; otherwise, " + delay
 }
 
 // describeSecondMaster returns what this node has seen of a second master.
