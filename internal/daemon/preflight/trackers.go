@@ -34,6 +34,16 @@ type failedTracker struct {
 	effect track.Factor
 }
 
+// listeners are the servers on this host, by protocol.
+type listeners struct{ tcp, udp []facts.Server }
+
+// readListeners returns the servers on this host. After an error, the lists may be incomplete.
+func readListeners() (listeners, error) {
+	tcp, tcpErr := facts.Servers()
+	udp, udpErr := facts.UDPServers()
+	return listeners{tcp: tcp, udp: udp}, cmp.Or(tcpErr, udpErr)
+}
+
 // trialTimeout limits how long the trial of a tracker may take.
 const trialTimeout = 2 * time.Second
 
@@ -41,7 +51,7 @@ const trialTimeout = 2 * time.Second
 // misconfigured tracker before the tracker changes a priority. Trackers of interfaces and services are skipped, because
 // they have no check.
 func tryTrackers(
-	ctx context.Context, cfg *config.Config, wanted func(config.Tracker) bool, servers []facts.Server,
+	ctx context.Context, cfg *config.Config, wanted func(config.Tracker) bool, servers listeners,
 ) []failedTracker {
 	type use struct {
 		router config.VRRP
@@ -95,11 +105,12 @@ func tryTrackers(
 // Misdirected returns the line about a tracker whose server listens only at a different address.
 func Misdirected(t config.Tracker, server facts.Server) string {
 	refused := healthcheck.Result{Reason: healthcheck.ReasonRefused}
-	return describeFailure(t, refused, []facts.Server{server})
+	only := []facts.Server{server} // it speaks the tracker's protocol, whichever that is
+	return describeFailure(t, refused, listeners{tcp: only, udp: only})
 }
 
 // describeFailure returns a line about a tracker that failed.
-func describeFailure(t config.Tracker, r healthcheck.Result, servers []facts.Server) string {
+func describeFailure(t config.Tracker, r healthcheck.Result, servers listeners) string {
 	reason, remedy := explainFailure(t, r, servers)
 	text := "tracker " + t.Name() + " fails here now: " + reason
 	// If the tracker asks for more, the program may be running, but too few times or with different arguments.
@@ -120,7 +131,7 @@ func processOf(t config.Tracker) (p track.Process, isProcess bool) {
 }
 
 // explainFailure returns why a tracker failed, and the remedy. It looks for clues in the list of servers on this host.
-func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Server) (reason, remedy string) {
+func explainFailure(t config.Tracker, r healthcheck.Result, servers listeners) (reason, remedy string) {
 	reason = phrase.Join(string(r.Reason), r.Detail)
 	redirect := r.StatusCode/100 == 3
 	badRequest := r.StatusCode == http.StatusBadRequest
@@ -129,7 +140,7 @@ func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Serv
 	case isProcess && process.SeesOnlyContainer():
 		remedy = track.OnlyContainer
 	case isProcess:
-		programs := slicesx.Map(servers, func(s facts.Server) string { return s.Program })
+		programs := slicesx.Map(servers.tcp, func(s facts.Server) string { return s.Program })
 		names := slicesx.Filter(programs, func(name string) bool { return name != "" })
 		slices.Sort(names)
 		near := spelling.Nearest(t.Subject, slices.Compact(names))
@@ -151,12 +162,21 @@ func explainFailure(t config.Tracker, r healthcheck.Result, servers []facts.Serv
 }
 
 // findServer looks for the server that a refused check was meant for. It prefers a server that listens on the same port
-// at another address. Otherwise it names well-known servers on other ports. The clue continues the reason of the
-// failure, and the remedy may be empty.
-func findServer(t config.Tracker, servers []facts.Server) (clue, remedy string) {
+// at another address, then one that uses the same port with the other protocol. Otherwise it names well-known servers
+// on other ports. The clue continues the reason of the failure, and the remedy may be empty.
+func findServer(t config.Tracker, servers listeners) (clue, remedy string) {
 	port := t.Check.Port
+	protocol, candidates := "TCP", servers.tcp
+	otherProtocol, others := "UDP", servers.udp
+	switchProtocol := `use a UDP check (type = "udp" or "dns") or a process tracker`
+	if usesUDP(t.Check) {
+		protocol, candidates = "UDP", servers.udp
+		otherProtocol, others = "TCP", servers.tcp
+		switchProtocol = `use a TCP check, such as type = "tcp"`
+	}
+
 	var elsewhere []string
-	for _, s := range servers {
+	for _, s := range candidates {
 		switch {
 		case s.At.Port() == port && !s.Accepts(t.Address):
 			found := fmt.Sprintf("; %s listens only on %s", cmp.Or(s.Program, "a server"), s.At)
@@ -168,15 +188,30 @@ func findServer(t config.Tracker, servers []facts.Server) (clue, remedy string) 
 			elsewhere = append(elsewhere, fmt.Sprintf("%s on port %d", s.Program, s.At.Port()))
 		}
 	}
+
+	clue = fmt.Sprintf("; nothing listens on %s port %d", protocol, port)
+	if s, found := slicesx.Find(others, func(s facts.Server) bool { return s.At.Port() == port }); found {
+		clue += fmt.Sprintf(", but %s listens on %s port %d", cmp.Or(s.Program, "a server"), otherProtocol, port)
+		return clue, switchProtocol
+	}
 	elsewhere = slices.Compact(elsewhere)
 	const maxExamples = 3
 	if len(elsewhere) > maxExamples {
 		elsewhere = elsewhere[:maxExamples]
 	}
 	examples := phrase.Join(elsewhere...)
-	clue = fmt.Sprintf("; nothing listens on port %d", port)
 	clue += phrase.IfSet(", but %s", examples)
 	return clue, ""
+}
+
+// usesUDP reports whether a check talks to its server over UDP.
+func usesUDP(c *config.Check) bool {
+	if c.Type == "dns" {
+		var dns healthcheck.DNS
+		err := c.Options.Decode(&dns)
+		return err == nil && !dns.TCP
+	}
+	return c.Type == "udp"
 }
 
 // listenEverywhere returns the setting that makes a server listen on all addresses.
@@ -302,7 +337,7 @@ func Trackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warni
 	if !isDirector {
 		return nil, nil
 	}
-	servers, err := facts.Servers()
+	servers, err := readListeners()
 	if err != nil {
 		err = fmt.Errorf("listing the servers of this host: %w", err)
 	}
@@ -314,7 +349,7 @@ func Trackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warni
 			warnings = append(warnings, cfg.AboutVRRP(f.router, f.text, ""))
 		}
 	}
-	return append(warnings, proposeTrackers(cfg, servers)...), err
+	return append(warnings, proposeTrackers(cfg, servers.tcp)...), err
 }
 
 // NewTrackers tries the trackers of a configuration that the daemon with this status does not have yet. It returns a
@@ -338,7 +373,7 @@ func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status) []s
 		}
 	}
 
-	servers, _ := facts.Servers() // only for better advice
+	servers, _ := readListeners() // only for better advice
 	var lines []string
 	moves := make(map[string]string) // by block
 	isNew := func(t config.Tracker) bool {

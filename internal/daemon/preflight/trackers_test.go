@@ -43,7 +43,13 @@ func TestFailedTrackersAreExplained(t *testing.T) {
 	container := t.TempDir()
 	testenv.Must(t, os.Mkdir(container+"/1", 0o755))
 	testenv.Must(t, os.WriteFile(container+"/1/comm", []byte("haldir\n"), 0o644))
-	host := parseServers("haproxy 192.0.2.100:80", "nginx 0.0.0.0:8080", "nginx [::]:8080", "sshd 0.0.0.0:22")
+	host := listeners{
+		tcp: parseServers("haproxy 192.0.2.100:80", "nginx 0.0.0.0:8080", "nginx [::]:8080", "sshd 0.0.0.0:22"),
+		udp: parseServers("dnsmasq 192.0.2.2:53", "haproxy 0.0.0.0:80", "openvpn 0.0.0.0:1194"),
+	}
+	dnsOverTCP := check("dns", 53)
+	dnsOverTCP.Check.Options = healthcheck.Options(`{"tcp":true}`)
+	const useUDP = `use a UDP check (type = "udp" or "dns") or a process tracker`
 	tests := []struct {
 		name    string
 		tracker config.Tracker
@@ -60,7 +66,35 @@ func TestFailedTrackersAreExplained(t *testing.T) {
 			name:    "another port",
 			tracker: check("tcp", 81),
 			result:  refused,
-			want:    "tracker tcp fails here now: connection refused; nothing listens on port 81, but nginx on port 8080",
+			want:    "tracker tcp fails here now: connection refused; nothing listens on TCP port 81, but nginx on port 8080",
+		},
+		{
+			name:    "a TCP check of a UDP server",
+			tracker: check("tcp", 1194),
+			result:  refused,
+			want: "tracker tcp fails here now: connection refused; " +
+				"nothing listens on TCP port 1194, but openvpn listens on UDP port 1194: " + useUDP,
+		},
+		{
+			name:    "DNS over TCP to a UDP server",
+			tracker: dnsOverTCP,
+			result:  refused,
+			want: "tracker dns fails here now: connection refused; " +
+				"nothing listens on TCP port 53, but dnsmasq listens on UDP port 53: " + useUDP,
+		},
+		{
+			name:    "a UDP server at another address",
+			tracker: check("dns", 53),
+			result:  refused,
+			want: "tracker dns fails here now: connection refused; " +
+				"dnsmasq listens only on 192.0.2.2:53: have it listen on all addresses",
+		},
+		{
+			name:    "a UDP check of a TCP server",
+			tracker: check("udp", 22),
+			result:  refused,
+			want: "tracker udp fails here now: connection refused; " +
+				`nothing listens on UDP port 22, but sshd listens on TCP port 22: use a TCP check, such as type = "tcp"`,
 		},
 		{
 			name:    "a redirect",

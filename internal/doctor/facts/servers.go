@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Server is a program that accepts TCP connections.
+// Server is a program that accepts TCP connections, unless it comes from UDPServers.
 type Server struct {
 	Program string // its name in the kernel; empty if this user may not see it
 	At      netip.AddrPort
@@ -27,7 +27,10 @@ func (s Server) Accepts(a netip.Addr) bool {
 }
 
 // Servers returns the servers in the caller's network namespace, sorted by port.
-func Servers() ([]Server, error) { return serversOf(processes()) }
+func Servers() ([]Server, error) { return serversOf("tcp", processes()) }
+
+// UDPServers is like Servers for the programs that wait for UDP datagrams.
+func UDPServers() ([]Server, error) { return serversOf("udp", processes()) }
 
 // processes returns the folder of each process.
 func processes() []string {
@@ -45,13 +48,13 @@ func PublishedPorts() ([]Server, error) {
 	if len(proxies) == 0 {
 		return nil, nil
 	}
-	servers, err := serversOf(proxies)
+	servers, err := serversOf("tcp", proxies)
 	return slicesx.Filter(servers, func(s Server) bool { return s.Program == program }), err
 }
 
 // serversOf is like Servers, but names only the programs of the processes with these folders.
-func serversOf(folders []string) ([]Server, error) {
-	sockets, err := waitingSockets("tcp")
+func serversOf(protocol string, folders []string) ([]Server, error) {
+	sockets, err := waitingSockets(protocol)
 	if err != nil {
 		return nil, err
 	}

@@ -32,6 +32,21 @@ func TestServersHaveNames(t *testing.T) {
 	}
 }
 
+func TestUDPServersAreListedSeparately(t *testing.T) {
+	conn, err := net.ListenPacket("udp4", "127.0.0.77:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	isOurs := func(s Server) bool { return s.At.String() == conn.LocalAddr().String() && s.Program != "" }
+	if servers, err := UDPServers(); err != nil || !slices.ContainsFunc(servers, isOurs) {
+		t.Errorf("UDP servers %v (%v), want a named one at %s", servers, err, conn.LocalAddr())
+	}
+	if servers, err := Servers(); err != nil || slices.ContainsFunc(servers, isOurs) {
+		t.Errorf("TCP servers %v (%v), want none at %s", servers, err, conn.LocalAddr())
+	}
+}
+
 func TestServerAcceptsAtItsAddresses(t *testing.T) {
 	loopback := netip.MustParseAddr("127.0.0.1")
 	vip := netip.MustParseAddr("192.0.2.100")
