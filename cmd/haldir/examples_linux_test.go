@@ -118,8 +118,10 @@ func TestExampleOfFirewalls(t *testing.T) {
 	testenv.Root(t)
 	lan := newNetwork(t, "192.0.2.100")
 	text := testenv.Page(t, "etc/examples/firewall-pair.toml")
+	text = strings.ReplaceAll(text, `"192.0.2.1"`, `"192.0.2.3"`) // the client stands in for the provider's router
 	for i, node := range []string{"lvs1", "lvs2"} {
 		h := lan.hosts[node].Plug("eth1", "inner", fmt.Sprintf("10.0.0.%d/24", i+2))
+		h.Sysctl("1", "ipv4/ip_forward")
 		script := fmt.Sprintf("#!/bin/sh\necho $1 >> %s/%s.told\n", lan.dir, node)
 		h.Write("/etc/conntrackd/primary-backup.sh", script, 0o700)
 		lan.startHaldir(node, strings.NewReplacer("fw1 ", "lvs1 ", "fw2 ", "lvs2 ").Replace(text))

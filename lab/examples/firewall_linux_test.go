@@ -62,6 +62,7 @@ func TestFirewallExampleKeepsConnections(t *testing.T) {
 	s := newSite(t)
 	client := s.host("client").plug("eth0", "inside", "10.0.0.9/24")
 	server := s.host("server").plug("eth0", "outside", "192.0.2.9/24")
+	s.host("provider").plug("eth0", "outside", "192.0.2.1/24")
 	client.run("ip route add default via 10.0.0.1")
 	// own and peer are host numbers.
 	startFirewall := func(name string, own, peer int) host {
