@@ -41,6 +41,8 @@ func start(args []string, c Command, runAs account, output *os.File) (*exec.Cmd,
 	if otherUser {
 		startProgram = startWithoutCapabilities
 	}
+	inheritsProtection := protection.suspend() != nil
+	defer protection.resume()
 	if err := startProgram(cmd); err != nil {
 		userRefused := errors.Is(err, unix.EPERM) && cmd.SysProcAttr.Credential != nil
 		if userRefused && !canChangeUser() {
@@ -49,13 +51,8 @@ func start(args []string, c Command, runAs account, output *os.File) (*exec.Cmd,
 		}
 		return nil, err
 	}
-	// The program must not inherit our protection from the out-of-memory killer, because the program might be the one
-	// that uses up the memory. If this fails, the program runs anyway.
-	own, err := os.ReadFile("/proc/self/oom_score_adj")
-	protected := err == nil && own[0] == '-'
-	if protected {
-		path := fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid)
-		_ = os.WriteFile(path, []byte("0"), 0)
+	if inheritsProtection { // the next best thing; if it fails too, the script runs anyway
+		_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("0"), 0)
 	}
 	return cmd, nil
 }
