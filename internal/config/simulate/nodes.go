@@ -124,6 +124,7 @@ func inventedAddress(family vrrp.Family, i int) netip.Addr {
 func (p *plan) routersOf(i int) []vrrp.RouterConfig {
 	view := *p.cfg
 	view.VRRP = slices.Clone(p.blocks)
+	view.Sync = nil // like preempt_delay, the wait to catch up only postpones the result
 	for j := range view.VRRP {
 		v := &view.VRRP[j]
 		v.PreemptDelay = min(v.PreemptDelay, v.Interval) // a long delay does not change the result

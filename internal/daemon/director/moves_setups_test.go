@@ -36,6 +36,8 @@ const (
 	withMinor    setting = "minor"    // a second tracker with a small weight, for a server that clients can do without
 	withDatabase setting = "database" // a second tracker beside withLeader, which passes on the replica too
 
+	withSync setting = "sync" // the connection sync, which only matters together with withPool
+
 	// These move nothing, so TestMoves does not use them.
 	withVMAC       setting = "vmac"
 	withVerdict    setting = "verdict"
@@ -64,6 +66,7 @@ var setups = []setup{
 	{withScript},
 	{withNegative, withMinor},
 	{withLeader, withDatabase},
+	{withNegative, withPool, withSync},
 
 	{withTracker, withOwner, withPool},
 	{withTracker, withNoPreempt, withEqual, withGroup, withLinger, withSilence},
@@ -123,6 +126,11 @@ check = { type = "tcp", every = "2s", rise = 2, fall = 2 }
 real = [{ address = "192.0.2.11" }]
 `
 
+const syncTable = `[connection_sync]
+interface = "eth0"
+id = 51
+`
+
 func (s setup) has(one setting) bool { return slices.Contains(s, one) }
 
 func (s setup) tracks() bool { return s.trackers() != "" }
@@ -144,6 +152,9 @@ func (s setup) text() string {
 	}
 	if s.has(withPool) {
 		text += poolTable
+	}
+	if s.has(withSync) {
+		text += syncTable
 	}
 	return text
 }

@@ -48,6 +48,7 @@ func (c *comparer) compare(router string) policy.Comparison {
 	losses := f.LossesOfTaking(blocks, node)
 	untested := func(r eligibility.Router) bool { return r.Untested(node) }
 	result := policy.Comparison{
+		Outage:    masterFailsClients(f, node),
 		Unchecked: losses.Has(hindrance.Unchecked),
 		Untested:  slices.ContainsFunc(f.Routers, untested),
 	}
@@ -55,6 +56,24 @@ func (c *comparer) compare(router string) policy.Comparison {
 		result.Loss = pairverdict.Objection(known[0])
 	}
 	return result
+}
+
+// masterFailsClients reports whether the master has an outage, lacks something that a node has, or serves none of the
+// routers' services. One empty pool among working ones doesn't count if it's empty on both nodes.
+func masterFailsClients(f eligibility.Facts, node string) bool {
+	var services, unserved int
+	for _, r := range f.Routers {
+		master, _ := r.Master()
+		// During a reload, a healthy master can lag behind with a new service or a new VIP.
+		lacks := f.Hindrances(r, master).Tolerating(hindrance.Unchecked, hindrance.Address)
+		if master.Outage != "" || len(lacks.Beyond(f.Hindrances(r, r.At(node)))) > 0 {
+			return true
+		}
+		pools, _ := slicesx.Find(lacks, func(h hindrance.Hindrance) bool { return h.Is(hindrance.Pools) })
+		services += len(r.Services)
+		unserved += len(pools.Subjects.All())
+	}
+	return unserved > 0 && unserved == services
 }
 
 // canSucceed reports whether the trackers of another node pass, and a failover of all routers to it would go ahead.

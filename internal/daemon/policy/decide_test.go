@@ -9,7 +9,10 @@ import (
 
 var noon = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 
-const delay = 2 * time.Second
+const (
+	delay   = 2 * time.Second
+	catchUp = 18 * time.Second
+)
 
 // returned is a healthy backup with priority 150, beside a master with 100 that sends messages.
 func returned() Situation {
@@ -40,6 +43,7 @@ func handedOver(s *Situation) { s.Order = HandedOver }
 func takeBack(s *Situation)   { s.Order = TakeBack }
 func noPreempt(s *Situation)  { s.Settings.Preempt = false }
 func lingers(s *Situation)    { s.Settings.Lingers = true }
+func syncs(s *Situation)      { s.Settings.CatchUp = catchUp }
 func silent(s *Situation)     { s.Master.Report = nil }
 func runsUnits(s *Situation)  { s.Master.RunsUnits = true }
 func worse(s *Situation)      { s.Comparison = Comparison{Loss: "a closed port"} }
@@ -118,6 +122,8 @@ func TestDecide(t *testing.T) {
 	alone := func(s *Situation) { s.Comparison.Successor = false }
 	inMaintenance := func(s *Situation) { s.Node.Ineligible = vrrp.ReasonMaintenance }
 	sure := func(s *Situation) { s.Node.Unsure = false }
+	outage := func(s *Situation) { s.Comparison.Outage = true }
+	longDelay := func(s *Situation) { s.Settings.Delay = time.Minute }
 	reloaded := reports(Report{Priority: 90, ConfigDigest: "second"})
 	preferred := reports(Report{Priority: 200, ConfigDigest: "first"})
 	failing := reports(Report{Priority: 100, ConfigDigest: "first", Failing: true})
@@ -185,6 +191,22 @@ func TestDecide(t *testing.T) {
 		"a linger without a message": {events{lingers, silent, later(delay)}, Wait, NoMessage},
 		"which never arrives":        {events{lingers, silent, later(MessageTimeout)}, Preempt, Higher},
 		"no linger, and no message":  {events{silent, later(delay)}, Preempt, Higher},
+
+		"the sync":                       {events{syncs, later(catchUp - 1)}, Wait, CatchingUp},
+		"which overlaps the delay":       {events{syncs, later(catchUp)}, Preempt, CatchingUp},
+		"or is covered by it":            {events{syncs, longDelay, later(time.Minute)}, Preempt, Higher},
+		"the sync with keepalived":       {events{syncs, silent, later(MessageTimeout)}, Wait, CatchingUp},
+		"whose priority falls":           {events{syncs, silent, later(delay), advertises(40)}, Preempt, Higher},
+		"the sync and a failing master":  {events{syncs, later(delay), failing}, Preempt, Higher},
+		"or one with an empty pool":      {events{syncs, later(delay), outage}, Preempt, Higher},
+		"the sync and a last resort":     {events{syncs, advertises(1)}, Preempt, LastResort},
+		"the sync and a failback":        {events{syncs, takeBack}, Preempt, Ordered},
+		"the sync and a stall":           {events{syncs, stalls}, Preempt, Stalled},
+		"the sync and units":             {events{syncs, runsUnits, later(delay)}, Wait, CatchingUp},
+		"the sync and unchecked servers": {events{syncs, unchecked, later(catchUp)}, Wait, Unchecked},
+		"the sync and a second fault":    {events{syncs, later(catchUp - 1), away, rejoins, later(delay)}, Wait, CatchingUp},
+		"the sync after an empty pool":   {events{syncs, worse, later(time.Hour), asGood, later(delay)}, Wait, CatchingUp},
+		"the sync and lost messages":     {events{syncs, worse, forgets, worse, later(time.Hour)}, Stay, Worse},
 
 		"a stall":                  {events{stalls}, Preempt, Stalled},
 		"a second stall":           {events{stalls, becomesMaster, later(time.Minute), stallsAsMaster}, Wait, Higher},
@@ -263,7 +285,8 @@ func TestMemoryIsSavedUnlessTheNextAdvertRestoresIt(t *testing.T) {
 // The speaker has to be right before the director hears of the next advert.
 func TestParamsHoldForTheNextAdvert(t *testing.T) {
 	usual := vrrp.Preemption{Preempt: true, PreemptDelay: delay, LastResort: true}
-	ceded, stalled := usual, usual
+	ceded, stalled, catchingUp := usual, usual, usual
+	catchingUp.PreemptDelay = catchUp
 	ceded.ReclaimBelow = 100
 	stalled.DelayAfterStall = true
 	tests := map[string]struct {
@@ -275,6 +298,11 @@ func TestParamsHoldForTheNextAdvert(t *testing.T) {
 		"after a stall":       {[]change{stalls, becomesMaster}, stalled},
 		"a worse node":        {[]change{worse}, vrrp.Preemption{LastResort: true}},
 		"units on the master": {[]change{runsUnits}, vrrp.Preemption{}},
+
+		"the sync, before any advert": {[]change{syncs, away, silent, advertises(0)}, catchingUp},
+		// The next advert that matters is that of a failing master.
+		"the sync and a higher master": {[]change{syncs, advertises(200)}, usual},
+		"the sync after a failover":    {[]change{syncs, handedOver}, ceded},
 	}
 	for name, test := range tests {
 		if got := play(test.events...).Params.Preemption; got != test.want {

@@ -91,7 +91,8 @@ func (m Memory) after(r rule, now time.Time) Memory {
 	m.RelievingSince = trueSince(m.RelievingSince, r.reason == LastResort, now)
 	if r.reason != NoMaster { // the next advert shows more
 		m.DelayWaived = m.DelayWaived && r.allowed
-		m.WasWorse = r.reason == Worse || (m.WasWorse && r.reason == NoMessage)
+		mayAwaitMessage := r.reason == NoMessage || r.reason == CatchingUp // the longer wait hides the shorter one
+		m.WasWorse = r.reason == Worse || (m.WasWorse && mayAwaitMessage)
 	}
 	return m
 }

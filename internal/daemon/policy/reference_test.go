@@ -80,6 +80,7 @@ func besideAFailingMaster(r *rand.Rand) Situation {
 			Preempt:    maybe(),
 			Delay:      oneOf(r, 0, 2*time.Second, 30*time.Second),
 			Lingers:    maybe(),
+			CatchUp:    oneOf(r, 0, catchUp),
 			Incomplete: seldom(),
 			Ambiguous:  seldom(),
 		},

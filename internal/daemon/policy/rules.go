@@ -42,6 +42,7 @@ const (
 	NoMessage  Reason = "no-message"  // it needs a message of the master
 	Untested   Reason = "untested"    // it needs the tests of both firewalls
 	Unchecked  Reason = "unchecked"   // it needs the checks of its real servers
+	CatchingUp Reason = "catching-up" // it needs fresh health results and the connection table
 	Higher     Reason = "higher"      // its priority is higher, so only preempt_delay keeps it waiting
 )
 
@@ -125,12 +126,24 @@ func (s *Situation) awaitUnknown() rule {
 	switch c := s.comparison(); {
 	case c.Unchecked:
 		return after(checksTimeout, Unchecked)
+	case s.catchesUp():
+		return after(s.Settings.CatchUp, CatchingUp)
 	case c.Untested && s.Master.Report != nil: // keepalived never reports a result
 		return after(portsTimeout, Untested)
 	case s.awaitsMessage():
 		return after(MessageTimeout, NoMessage)
 	}
 	return atOnce(Higher)
+}
+
+// catchesUp reports whether the node has to wait for fresh health results and the connection table. The wait protects
+// the master's connections, so it doesn't apply if the master is failing its clients anyway.
+func (s *Situation) catchesUp() bool {
+	// A master that this node currently leaves alone only gets replaced if its priority falls. The speaker sees that
+	// advert before the director does, so it must not have been told to wait.
+	wouldReplace := s.priority() > s.Master.Priority && s.Order != HandedOver
+	masterServes := !s.masterFails() && !s.Comparison.Outage
+	return s.Settings.CatchUp > 0 && wouldReplace && masterServes
 }
 
 // masterFails reports whether the master has a fault, according to its adverts or its messages.

@@ -25,6 +25,8 @@ type Settings struct {
 	Preempt  bool
 	Delay    time.Duration // preempt_delay
 	Lingers  bool
+	// CatchUp is how long the node needs for fresh health results and the connection table; see config.Config.CatchUp.
+	CatchUp time.Duration
 	// PauseTimeout is the longest silence that max_pause allows; see config.VRRP.PauseTimeout.
 	PauseTimeout time.Duration
 	// Incomplete is true if this node has left out a part of the configuration.
@@ -42,6 +44,7 @@ func SettingsOf(c *config.Config, v *config.VRRP) Settings {
 		Preempt:      v.Preempt,
 		Delay:        v.PreemptDelay,
 		Lingers:      v.Linger > 0,
+		CatchUp:      c.CatchUp(*v),
 		PauseTimeout: v.PauseTimeout(),
 		Incomplete:   c.LeftOut != "",
 		Ambiguous:    v.Priorities.Lowest() <= vrrp.LastResort,
@@ -91,6 +94,8 @@ type Report struct {
 type Comparison struct {
 	// Loss describes what clients would lose if this node replaced the master. It is empty if nothing is known.
 	Loss string
+	// Outage is true if the master is failing its clients, for example because its pool is empty or its port is closed.
+	Outage bool
 	// Unchecked is true if this node has yet to check real servers that the master has checked.
 	Unchecked bool
 	// Untested is true if a port of clients is open on the master or closed here, and the other node has no result.

@@ -26,6 +26,8 @@ func waitOf(w peermsg.Wait, age time.Duration) *api.Wait {
 	switch reason {
 	case policy.Higher:
 		text += ", after preempt_delay"
+	case policy.CatchingUp:
+		text += ": it waits for fresh health results and the connection table"
 	case policy.NoMessage:
 		text += " at the latest: it waits for a message of the master"
 	case policy.Untested:
