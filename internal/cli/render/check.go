@@ -179,9 +179,18 @@ func describeElection(o simulate.Outcome, trackers []config.Tracker) string {
 		ifHandsOver := within + simulate.RoundUp(n.Planned).String()
 		t.add(name, priority, ifFails, ifHandsOver)
 	}
-	nodes := head + t.text(noColour) + "  " + normalMaster(o) + "\n"
+	nodes := head + t.text(noColour) + "  " + normalMaster(o) + "\n" + describeCatchUp(o)
 	const noLeader = ""
 	return sections(nodes, trackerEffects(o, noLeader))
+}
+
+// describeCatchUp shows how long the connection sync makes a returning node wait.
+func describeCatchUp(o simulate.Outcome) string {
+	if o.CatchUp == 0 {
+		return ""
+	}
+	return fmt.Sprintf("  A returning node waits %s for fresh health results and the connection table\n"+
+		"  before it replaces a healthy master.\n", phrase.Duration(o.CatchUp, phrase.Exact))
 }
 
 // describePause shows what max_pause gains and costs.

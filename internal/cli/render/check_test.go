@@ -36,12 +36,14 @@ name = 'web'
 listen = ['192.0.2.100:80']
 forward = 'dr'
 real = [{ address = '192.0.2.11' }]`
+	const sync = "\n[connection_sync]\ninterface = 'eth0'\nid = 1"
 	ownedRouter := strings.Replace(edgeBlock, "150", "255", 1)
 	tests := map[string]struct{ node, text string }{
 		"plain":       {"lvs1", edgeBlock},
 		"trackers":    {"lvs1", edgeBlock + threeTrackers},
 		"owner":       {"lvs1", ownedRouter + weightedTracker},
 		"leader":      {"lvs1", edgeBlock + leaderTrackers},
+		"sync":        {"lvs1", edgeBlock + service + sync},
 		"real-server": {"rs1", edgeBlock + service},
 	}
 	for name, test := range tests {

@@ -26,6 +26,9 @@ type Outcome struct {
 	Winner string `json:"winner,omitempty"`
 	// FirstStays is true if a node that is already master stays master when others start.
 	FirstStays bool `json:"first_stays"`
+	// CatchUp is how long the winner waits for fresh health results and the connection table when it returns. It's zero if
+	// it doesn't wait, or doesn't preempt.
+	CatchUp time.Duration `json:"catch_up_ns,omitempty"`
 }
 
 // Node is the result for one node.
@@ -77,6 +80,10 @@ func Elections(
 			slices.SortStableFunc(o.Nodes, func(a, b Node) int {
 				return cmp.Compare(b.Priority, a.Priority) // the highest first
 			})
+			isOwner := func(n Node) bool { return n.Priority == vrrp.OwnerPriority }
+			if !o.FirstStays && !slices.ContainsFunc(o.Nodes, isOwner) {
+				o.CatchUp = cfg.CatchUp(v)
+			}
 			outcomes = append(outcomes, o)
 		}
 	}

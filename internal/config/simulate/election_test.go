@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/config/simulate"
@@ -297,5 +298,29 @@ func BenchmarkTrackers(b *testing.B) {
 				runElections(b, text)
 			}
 		})
+	}
+}
+
+func TestOutcomeShowsTheWaitOfAReturningNode(t *testing.T) {
+	const synced = `[[service]]
+name = "web"
+listen = ["192.0.2.51:80"]
+check = { type = "tcp", every = "30s", timeout = "1s", every_doubt = "1s" }
+real = [{ address = "192.0.2.11" }]
+[connection_sync]
+interface = "eth0"
+id = 51
+`
+	const preferred = "priority = { lvs1 = 150, lvs2 = 100 }"
+	tests := map[string]time.Duration{
+		preferred:                               62 * time.Second,
+		preferred + "\npreempt = false":         0,
+		"priority = { lvs1 = 255, lvs2 = 100 }": 0,
+	}
+	for settings, want := range tests {
+		outcomes, problems := runElections(t, block("edge", 51, settings)+synced)
+		if o := outcomes[0]; o.CatchUp != want || o.FirstStays == o.Preempt || len(problems) > 0 {
+			t.Errorf("%s: %+v with the problems %v, want a wait of %v", settings, o, problems, want)
+		}
 	}
 }
