@@ -215,8 +215,9 @@ func checkChapters() []chapter {
 				name:   "ca",
 				kind:   pem,
 				sample: `"/etc/haldir/ca.pem"`,
-				help: "The trusted authorities. Changes of the file take effect at once. " +
-					"Default: those of the system.",
+				help: "The certificate authorities to trust. Changes to this file take effect immediately. " +
+					"Without it, haldir reads the system's authorities only once after it starts, " +
+					"so run `haldir upgrade` after you add one to the system. Default: those of the system.",
 			},
 			key{
 				name:   "certificate",
