@@ -33,7 +33,11 @@ The drain continues if you interrupt this command, and lasts across restarts and
 reloads, until ` + "`haldir undrain`" + `. With a pair key (see haldir pair key), it applies to
 both nodes, and you can run it on either. Otherwise drain the server on the other
 node too, or a takeover brings it back. If the server fails its check in the meantime,
-on_failure may cut its connections before the timeout.` + machineHelp + quorumHelp + `
+on_failure may cut its connections before the timeout.
+
+With expire_quiescent_template = false in [ipvs], only new clients go to other servers.
+Persistent clients keep connecting to this one, so the drain also waits until their
+persistence has expired. At the timeout, any that are left move to other servers.` + machineHelp + quorumHelp + `
 
 Exit status 0: the server was removed. 1: another user ended the drain, or the other
 node runs but cannot be reached. With SERVICE, also if the timeout cut connections.`,

@@ -190,7 +190,7 @@ func TestDrainCommandWaits(t *testing.T) {
 		"not the master": {
 			servers: []api.Server{elsewhere},
 			status:  exitDone,
-			says: "web 192.0.2.11: gets no new connections; " +
+			says: "web 192.0.2.11: gets no new clients; " +
 				"this node does not have the address, so there are none to wait for\n",
 		},
 		"undrained by one": {

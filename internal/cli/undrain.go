@@ -22,12 +22,19 @@ func newReturn(out output, action, short string) *cobra.Command {
 	c := &overrideCommand{output: out}
 	var wait bool
 	var timeout time.Duration
+	stickyHelp := ""
+	if api.RevokedBy(action) == api.OverrideDrain {
+		stickyHelp = `
+With expire_quiescent_template = false, a drain that is still running doesn't keep
+persistent clients away from the server, so let it finish before the restart.`
+	}
 	cmd := &cobra.Command{
 		Use:   action + serverArguments,
 		Short: short,
 		Long: "End a `haldir " + api.RevokedBy(action) + "` at once. " + `After a restart of the server, use --wait: the server
 then stays out until new health checks have passed, and the command returns when the
-master sends it clients. At the timeout, the server stays out, and the exit status is 1.` + machineHelp,
+master sends it clients. At the timeout, the server stays out, and the exit status is 1.` +
+			stickyHelp + machineHelp,
 		Example: fmt.Sprintf("  haldir %[1]s 192.0.2.11 --wait\n  haldir %[1]s web 192.0.2.11", action),
 	}
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait for new health checks, and until the server gets clients")

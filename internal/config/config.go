@@ -31,6 +31,8 @@ type Config struct {
 	Sync        *ConnectionSync // nil without connection synchronisation
 	Timeouts    Timeouts
 	API         API
+	// KeepQuiescentTemplates is true with expire_quiescent_template = false. See KeepsClientsAtWeightZero.
+	KeepQuiescentTemplates bool
 	// MarkBase is the first of MarkCount firewall marks for checks through a virtual address.
 	MarkBase uint32
 	// Files lists the files that were read, in order.
@@ -378,6 +380,12 @@ func (c *Config) Uses(ifname string) bool {
 func (c *Config) VIPs() []netip.Addr {
 	perBlock := slicesx.Map(c.Blocks(), VRRP.VIPs)
 	return slices.Concat(perBlock...)
+}
+
+// KeepsClientsAtWeightZero reports whether the persistent clients of a service keep opening new connections to a real
+// server whose weight is 0.
+func (c *Config) KeepsClientsAtWeightZero(s *Service) bool {
+	return c.KeepQuiescentTemplates && s.Persistence > 0
 }
 
 // Timeouts are how long the kernel keeps idle connections: whole seconds up to 31 days. Zero keeps the

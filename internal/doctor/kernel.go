@@ -52,7 +52,7 @@ func (e kernelRules) ipvsSysctls() {
 
 	require("expire_nodest_conn", "expire-nodest", "connections to removed real servers stay open")
 	require("conn_reuse_mode", "conn-reuse", "a reused client port keeps its previous real server")
-	if persistent {
+	if persistent && !e.Config.KeepQuiescentTemplates {
 		require("expire_quiescent_template", "expire-quiescent",
 			"persistent clients stay with a real server of weight 0")
 	}

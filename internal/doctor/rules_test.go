@@ -195,6 +195,21 @@ func TestRulesOfDirectors(t *testing.T) {
 	}
 }
 
+func TestQuiescentTemplatesAreNoFindingIfTheConfigKeepsThem(t *testing.T) {
+	host := directorFacts(func(h *facts.Host) {
+		h.Table = table(ipvsctl.DR, 80)
+		h.Table[0].Persistence = time.Minute
+		h.Sysctls["net/ipv4/vs/expire_quiescent_template"] = "0"
+	})
+	for keep, want := range map[bool][]string{false: {"expire-quiescent"}, true: nil} {
+		c := cluster("dr")
+		c.KeepQuiescentTemplates = keep
+		if d := cmp.Diff(want, foundIDs(Input{Host: host, Config: c, Status: &api.Status{}})); d != "" {
+			t.Errorf("keeping templates: %t (-want +got):\n%s", keep, d)
+		}
+	}
+}
+
 func TestATunnelWithAStrictReversePathFilterIsAFault(t *testing.T) {
 	host := func(all, own string) *facts.Host {
 		return &facts.Host{

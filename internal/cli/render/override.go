@@ -80,7 +80,7 @@ func aboutOther(o api.Partnership, done, missed string) string {
 // Drained describes the result of a drain.
 func Drained(server api.Server) string {
 	d := server.Draining()
-	how := "gets no new connections; this node does not have the address, so there are none to wait for"
+	how := "gets no new clients; this node does not have the address, so there are none to wait for"
 	took := phrase.Duration(d.Ended.Sub(d.At), phrase.TwoUnits)
 	switch {
 	case d.Left > 0:
@@ -106,7 +106,7 @@ func Returned(server api.Server) string {
 	case !m.Master:
 		clients = "this node does not have the address"
 	case m.Idle:
-		clients = "it gets no clients, because it has the weight 0 on " + m.Node
+		clients = "it gets no new clients, because it has the weight 0 on " + m.Node
 	}
 	missed := slicesx.Filter(server.Others, func(o api.Partnership) bool { return o.Problem != "" })
 	return fmt.Sprintf("%s %s: %s; %s%s", server.Service, server.Real, check, clients, Others(missed))

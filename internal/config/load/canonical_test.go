@@ -34,7 +34,9 @@ func canonicalText(c *config.Config) string {
 		Anycast:  asStructs(head.Anycast),
 		Groups:   asStructs(head.Groups),
 		Services: asStructs(services),
-		IPVS:     head.IPVS,
+	}
+	if ipvs, present := head.IPVS.(canonicalBlock); present {
+		doc.IPVS = ipvs.asStruct()
 	}
 	if c.Sync != nil {
 		doc.Sync = connectionSyncKeys.canonical(c.Sync).asStruct()

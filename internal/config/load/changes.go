@@ -38,6 +38,7 @@ func Changes(old, next *config.Config) []string {
 	was, now := config.Different(old, next)
 	compareBlocks(&c, services, serviceKeys, was, now)
 	compareBlocks(&c, connectionSync, connectionSyncKeys, asList(old.Sync), asList(next.Sync))
+	c.value("ipvs: expire_quiescent_template", "", !old.KeepQuiescentTemplates, !next.KeepQuiescentTemplates)
 	c.keys("ipvs timeouts", timeoutKeys, &old.Timeouts, &next.Timeouts)
 	c.keys("checks", marksKeys, old, next)
 	c.keys("api", apiKeys, &old.API, &next.API)

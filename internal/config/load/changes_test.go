@@ -269,7 +269,10 @@ func TestNoDifferenceIsLeftOut(t *testing.T) {
 			t.Errorf("another %s is no change", name)
 		}
 	}
-	for _, part := range []string{"Node", "VRRP", "SyncGroups", "Services", "Sync", "Timeouts", "API", "MarkBase"} {
+	parts := []string{
+		"Node", "VRRP", "SyncGroups", "Services", "Sync", "Timeouts", "KeepQuiescentTemplates", "API", "MarkBase",
+	}
+	for _, part := range parts {
 		vary(part, func(c *config.Config) reflect.Value {
 			return reflect.ValueOf(c).Elem().FieldByName(part)
 		})

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -114,15 +113,8 @@ func canonicalHead(c *config.Config) canonicalConfig {
 	if c.Sync != nil {
 		doc.Sync = connectionSyncKeys.canonical(c.Sync)
 	}
-	if t := c.Timeouts; t != (config.Timeouts{}) {
-		timeouts := map[string]string{
-			"tcp":     phrase.Duration(t.TCP, phrase.Exact),
-			"tcp_fin": phrase.Duration(t.TCPFin, phrase.Exact),
-			"udp":     phrase.Duration(t.UDP, phrase.Exact),
-		}
-		doc.IPVS = struct {
-			Timeouts map[string]string `toml:"timeouts"`
-		}{timeouts}
+	if c.Timeouts != (config.Timeouts{}) || c.KeepQuiescentTemplates {
+		doc.IPVS = ipvsKeys.canonical(c)
 	}
 	return doc
 }

@@ -5,9 +5,11 @@ import (
 	"math"
 	"net/netip"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -34,11 +36,37 @@ var marksKeys = newSection("[checks]",
 	},
 )
 
-var ipvsKeys = newSection("[ipvs]", key{
-	name: "timeouts",
-	kind: group{timeoutKeys},
-	ptr:  ptrOf(func(c *config.Config) *config.Timeouts { return &c.Timeouts }),
-})
+var ipvsKeys = newSection("[ipvs]",
+	key{
+		name: "timeouts",
+		kind: group{timeoutKeys},
+		ptr:  ptrOf(func(c *config.Config) *config.Timeouts { return &c.Timeouts }),
+		value: valueOf(func(c *config.Config) any {
+			return map[string]string{
+				"tcp":     phrase.Duration(c.Timeouts.TCP, phrase.Exact),
+				"tcp_fin": phrase.Duration(c.Timeouts.TCPFin, phrase.Exact),
+				"udp":     phrase.Duration(c.Timeouts.UDP, phrase.Exact),
+			}
+		}),
+	},
+	key{
+		name:   "expire_quiescent_template",
+		kind:   boolean{},
+		traits: omitEmpty | omitPreset | addedLater,
+		preset: "true",
+		value:  valueOf(func(c *config.Config) any { return strconv.FormatBool(!c.KeepQuiescentTemplates) }),
+		help: "Whether a persistent client leaves a real server of weight 0 with its next connection. " +
+			"Set it to false to let sticky sessions finish on that server while new clients go elsewhere. " +
+			"It applies to every service with `persistence`, whatever set the weight to 0: " +
+			"the config, `haldir weight`, `haldir drain` or `on_failure`. See docs/ipvs.md.",
+	},
+)
+
+// decodeIPVS reads the table [ipvs].
+func (l *loader) decodeIPVS(t *table) {
+	t.fill(ipvsKeys, &l.config)
+	l.config.KeepQuiescentTemplates = !t.boolean("expire_quiescent_template").or(true)
+}
 
 var (
 	vrrpNotifyKeys    = newSection("[vrrp.notify]", notifyKeys(config.NotifyStates())...)

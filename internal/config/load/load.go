@@ -293,7 +293,7 @@ func (l *loader) readFile(top *table) bool {
 	services, _ := top.tables("service")
 	l.pending = append(l.pending, services...)
 	single("connection_sync", l.decodeConnectionSync)
-	single("ipvs", func(t *table) { t.fill(ipvsKeys, &l.config) })
+	single("ipvs", l.decodeIPVS)
 	single("checks", func(t *table) { t.fill(marksKeys, &l.config) })
 	single("api", l.decodeAPI)
 	top.finish()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -86,11 +87,31 @@ func (doc *document) warnWeights(b *serviceBlock) {
 	}
 }
 
+// keepsFailedServers reports whether a failed server stays in the kernel's table, with weight 0.
+func (b *serviceBlock) keepsFailedServers() bool {
+	drains := b.Pool.OnFailure == config.DrainOnFailure && b.Protocol == "tcp" && b.Pool.Drain > 0
+	return drains || b.Pool.OnFailure == config.QuiesceOnFailure
+}
+
+// warnStuckClients warns if a failed server stays in the kernel, and persistence keeps sending clients to it.
+func (doc *document) warnStuckClients(b *serviceBlock) {
+	if !b.keepsFailedServers() || !doc.config.KeepsClientsAtWeightZero(&b.Service) {
+		return
+	}
+	howLong := "for as long as they keep trying"
+	if b.Pool.OnFailure == config.DrainOnFailure {
+		howLong = "for up to " + phrase.Duration(b.Pool.Drain, phrase.Exact)
+	}
+	doc.report.warn(b.at("on_failure"), problem{
+		message: "with expire_quiescent_template = false, persistent clients stay on a failed server " + howLong +
+			", even though other servers work",
+		legal: `on_failure = "remove", or expire_quiescent_template = true in [ipvs]`,
+	})
+}
+
 // warnRefusedClients warns if a failed server stays in the kernel, and the scheduler keeps choosing it.
 func (doc *document) warnRefusedClients(b *serviceBlock) {
-	drains := b.Pool.OnFailure == config.DrainOnFailure && b.Protocol == "tcp" && b.Pool.Drain > 0
-	stays := drains || b.Pool.OnFailure == config.QuiesceOnFailure
-	if stays && !config.AvoidsDrained(b.Scheduler) {
+	if b.keepsFailedServers() && !config.AvoidsDrained(b.Scheduler) {
 		doc.report.warn(b.at("on_failure"), problem{
 			message: fmt.Sprintf("scheduler %s keeps choosing a failed server, "+
 				"so new clients are refused although other servers work", b.Scheduler),

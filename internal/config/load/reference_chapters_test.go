@@ -74,6 +74,9 @@ func chapters() []chapter {
 		chapterOf(connectionSyncKeys, "Connection synchronisation",
 			"With a table [connection_sync], the kernel copies the connections of IPVS between the nodes, "+
 				"so that they survive a takeover."),
+		chapterOf(ipvsKeys, "IPVS",
+			"[ipvs] applies to all IPVS services on the node, including those that haldir doesn't manage. "+
+				"haldir restores the kernel's previous value when it stops."),
 		chapterOf(timeoutKeys, "Timeouts of IPVS",
 			"[ipvs.timeouts] applies to all IPVS services of the node. "+
 				"haldir restores the previous values when it stops."),

@@ -79,6 +79,7 @@ func rules() []rule {
 		forEachService((*document).checkSNAT),
 		forEachService((*document).warnWeights),
 		forEachService((*document).warnRefusedClients),
+		forEachService((*document).warnStuckClients),
 	}
 }
 

@@ -200,6 +200,7 @@ func sections() []*section {
 		tunnelKeys,
 		realKeys,
 		connectionSyncKeys,
+		ipvsKeys,
 		timeoutKeys,
 		marksKeys,
 		apiKeys,

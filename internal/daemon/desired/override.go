@@ -202,7 +202,8 @@ func (all Overrides) DropUnconfigured(c *config.Config) (kept Overrides, dropped
 
 // EndDrains returns a copy of the overrides in which each complete drain has its end time. A drain is complete if all
 // entries of the real server have weight 0 and no open connections, or after its timeout. Only the node that holds the
-// address knows the connections. On other nodes a drain ends with its timeout.
+// address knows the connections. On other nodes a drain ends with its timeout. If persistent clients stay at weight 0,
+// any of them can open a connection at any moment, so the drain also waits for their templates to expire.
 func (all Overrides) EndDrains(
 	c *config.Config, r KernelReading, roles map[string]Role, now time.Time,
 ) (Overrides, bool) {
@@ -232,7 +233,8 @@ func (all Overrides) EndDrains(
 		if count.Dests == 0 { // a failed check has removed the server, with the connections that it had
 			open = r.Before.open(s, real)
 		}
-		drained := countIsComplete && count.Weight == 0 && idle
+		hasSessions := c.KeepsClientsAtWeightZero(&s) && count.Templates > 0
+		drained := countIsComplete && count.Weight == 0 && idle && !hasSessions
 		if drained || timedOut {
 			o.Ended = now.Round(0)
 			changed = true
@@ -258,6 +260,7 @@ type RealCount struct {
 	Dests            int    // how many of these services have an entry for the server
 	Weight           uint32 // the highest weight of these entries
 	Active, Inactive uint32 // connections
+	Templates        uint32 // persistence templates, each of which binds a client to the server
 }
 
 // CountReal counts the entries and connections of a real server in the kernel's table.
@@ -274,6 +277,7 @@ func CountReal(s config.Service, real config.Real, live ipvsctl.LiveTable) RealC
 			c.Weight = max(c.Weight, dest.Weight)
 			c.Active += dest.ActiveConns
 			c.Inactive += dest.InactiveConns
+			c.Templates += dest.PersistentConns
 		}
 	}
 	return c

@@ -46,8 +46,13 @@ func Sysctls(cfg *config.Config) []netif.Sysctl {
 	// client gives up. This setting ends the connection, so that the client can reconnect at once.
 	set("vs/expire_nodest_conn", "1")
 	// A server with weight 0 must drain: neither persistence nor a reused port may send new
-	// connections to it.
-	set("vs/expire_quiescent_template", "1")
+	// connections to it. If the operator wants sticky sessions to finish there, set 0 explicitly,
+	// because the host may have started with 1.
+	expireTemplates := "1"
+	if cfg.KeepQuiescentTemplates {
+		expireTemplates = "0"
+	}
+	set("vs/expire_quiescent_template", expireTemplates)
 	set("vs/conn_reuse_mode", reuseMode(cfg))
 	if slices.ContainsFunc(cfg.Services, config.Service.SNAT) {
 		out = append(out, trackingSysctls(cfg)...) // source NAT only sees tracked connections

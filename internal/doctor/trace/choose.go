@@ -43,6 +43,10 @@ func choose(in Input, s ipvsctl.LiveService) Choice {
 	}
 	if t, ok := template(in, s); ok {
 		why := fmt.Sprintf("the client is bound to it by persistence, which expires in %s", t.Expires)
+		quiescent := func(c Candidate) bool { return c.Real == t.Dest && c.Weight == 0 }
+		if slices.ContainsFunc(candidates, quiescent) {
+			why += "; weight 0 only keeps new clients away, because expire_quiescent_template is off"
+		}
 		return Choice{Real: t.Dest, By: "template", Why: why, Candidates: candidates}
 	}
 	c := schedule(s, candidates)

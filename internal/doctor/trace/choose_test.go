@@ -262,7 +262,9 @@ func TestATemplateOfAQuiescentServer(t *testing.T) {
 				Dest:     at("192.0.2.12:80"),
 			}},
 		}
-		if got := choose(in, s); got.Real != at(want) {
+		got := choose(in, s)
+		explainsWeight := strings.Contains(got.Why, "weight 0 only keeps new clients away")
+		if got.Real != at(want) || explainsWeight != (value == "0") {
 			t.Errorf("expire_quiescent_template = %s: %s (%s), want %s", value, got.Real, got.Why, want)
 		}
 	}
