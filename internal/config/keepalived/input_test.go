@@ -217,6 +217,14 @@ func TestBadInput(t *testing.T) {
 			name: "script defined later",
 			text: instanceBlock + scriptBlock,
 			want: held,
+			says: "keepalived.conf:8: ask: keepalived ignores it, because its vrrp_script (keepalived.conf:11) " +
+				"is defined below this vrrp_instance, so it was left out. " +
+				"To track it, move the vrrp_script above the vrrp_instance and import again",
+		},
+		{
+			name: "script defined nowhere",
+			text: instanceBlock,
+			want: held,
 			says: "keepalived.conf:8: ask: keepalived ignores it, because no such script is defined before it",
 		},
 		{

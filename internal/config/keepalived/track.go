@@ -146,9 +146,14 @@ func (t *translator) tracker(s *statement, kind string, use *statement, ownInter
 	// keepalived ignores further definitions with the same name.
 	candidates := t.root.named(definitions[kind]...)
 	d := firstOf(candidates, func(d *statement) bool { return d.arg(0) == use.name })
-	definedBefore := d != nil && d.order <= s.order
-	if !definedBefore {
+	if d == nil {
 		t.notes.todo(use.Place, use.name, "keepalived ignores it, because no such %s is defined before it", kind)
+		return nil
+	}
+	if d.order > s.order {
+		t.notes.todo(use.Place, use.name,
+			"keepalived ignores it, because its %[1]s (%[2]v) is defined below this %[3]s, so it was left out. "+
+				"To track it, move the %[1]s above the %[3]s and import again", d.name, d.Place, s.name)
 		return nil
 	}
 	d.used = true
