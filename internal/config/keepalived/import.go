@@ -157,6 +157,9 @@ func parseSource(files fs.FS, s Source, node string, ns *notes) (*translator, []
 	root := parse(r.lines, ns)
 	hasBlock := slices.ContainsFunc(root.block, func(b *statement) bool { return b.hasBraces })
 	if !hasBlock {
+		if slices.ContainsFunc(r.lines, func(l line) bool { return isLdirectordService(l.text) }) {
+			return nil, nil, fmt.Errorf("%s: %w", s.Name, errLdirectord)
+		}
 		hint := "it has no vrrp_instance, virtual_server or other block"
 		addsIPVSService := func(l line) bool { return strings.HasPrefix(l.text, "-A -") }
 		if slices.ContainsFunc(r.lines, addsIPVSService) {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -25,7 +26,8 @@ func ImportIPVS(name string, table io.Reader) (*Result, error) {
 	var services []*statement
 	serviceByKey := map[string]*statement{}
 	var firstNameErr error // of the first line with a name instead of a number
-	for i, text := range decode(data) {
+	lines := decode(data)
+	for i, text := range lines {
 		at := Place{name, i + 1}
 		words := command([]string{uncomment(text)})
 		if len(words) > 0 && strings.HasSuffix(words[0], "ipvsadm") {
@@ -56,6 +58,9 @@ func ImportIPVS(name string, table io.Reader) (*Result, error) {
 		}
 	}
 	if len(services) == 0 {
+		if slices.ContainsFunc(lines, isLdirectordService) {
+			return nil, fmt.Errorf("%s: %w", name, errLdirectord)
+		}
 		if firstNameErr != nil {
 			return nil, firstNameErr
 		}
