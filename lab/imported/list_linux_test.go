@@ -25,7 +25,7 @@ type allowance struct {
 	rows func(row) bool
 	// hide removes the difference from a service. It is nil if the tables must be equal.
 	hide func(*ipvsctl.Service)
-	// onlyAtStart limits hide to the first event. unseen is true if no event lasts long enough to show the difference.
+	// onlyAtStart limits hide to the first event. unseen is true if no event shows the difference.
 	onlyAtStart, unseen bool
 }
 
@@ -92,6 +92,7 @@ var allowances = []allowance{
 	{name: someInhibited, note: "applies to a whole service"},
 	{name: sorryOfPool, note: "where keepalived cuts them"},
 	{name: "an inhibited sorry server", note: "although it is inhibited", unseen: true},
+	{name: "weight 0 with persistence", note: "expire_quiescent_template", unseen: true}, // see sticky_linux_test.go
 	{
 		name: "weight 0 with a hash",
 		rows: func(r row) bool { return !strings.HasPrefix(r.name, "lvs_sched") }, // those test the flags

@@ -328,11 +328,25 @@ func (t *translator) persistence(s *statement, svc *service) {
 	}
 	if d > 0 {
 		svc.duration(s.Place, "persistence", d)
+		t.reportWeightZero(s)
 	}
 	svc.copy("persistence_engine", s.get("persistence_engine"))
 	if o := s.get("ops"); o != nil {
 		svc.set(o.Place, "one_packet", "true")
 	}
+}
+
+// reportWeightZero notes that the clients of a persistent service leave a server with weight 0. Neither keepalived nor
+// ipvsadm changes expire_quiescent_template, and their input doesn't show whether the operator has.
+func (t *translator) reportWeightZero(s *statement) {
+	kind := Differs
+	if t.root == nil { // the heading of Differs names keepalived
+		kind = Do
+	}
+	t.notes.add(kind, s.Place, "persistence",
+		"haldir moves persistent clients off a server with weight 0, while the kernel's default keeps them there. "+
+			"If you retire servers by setting weight 0 and waiting for their sessions to finish, "+
+			"set expire_quiescent_template = false under [ipvs] (docs/ipvs.md)")
 }
 
 // persistenceMask translates persistence_granularity, and reports whether there is a valid one.

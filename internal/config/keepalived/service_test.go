@@ -16,7 +16,10 @@ func TestVirtualServers(t *testing.T) {
 		says        string // in the report, which is empty otherwise
 	}{
 		{name: "persistence 0", lines: "persistence_timeout 0\n" + first, not: "persistence"},
-		{name: "persistence without a time", lines: "persistence_timeout\n" + first, want: `persistence = "6m"`},
+		{
+			name: "persistence without a time", lines: "persistence_timeout\n" + first, want: `persistence = "6m"`,
+			says: "expire_quiescent_template",
+		},
 		{
 			name: "persistence too long", lines: "persistence_timeout 2678401\n" + first, not: "persistence",
 			says: "not a number from 1 to 2678400, so keepalived ignores it",
@@ -25,6 +28,7 @@ func TestVirtualServers(t *testing.T) {
 			name:  "persistence 0 with a mask",
 			lines: "persistence_timeout 0\npersistence_granularity 255.255.255.0\n" + first,
 			want:  "persistence = \"6m\"\npersistence_mask = \"255.255.255.0\"",
+			says:  "expire_quiescent_template",
 		},
 		{name: "the method of all servers", lines: firstWith("lvs_method TUN"), want: `forward = "tun"`},
 		{
@@ -113,4 +117,30 @@ func TestDrainIsNotAdvisedForDestinationHashing(t *testing.T) {
 	_, report = imported(t, withDatabase(connects, "lvs_sched dh\n"), nil)
 	wantAll(t, report, "loses its connections at once")
 	wantNone(t, report, "drain")
+}
+
+func TestBothImportsNameTheSettingForAPersistentService(t *testing.T) {
+	const advice = "set expire_quiescent_template = false under [ipvs]"
+	tests := []struct {
+		line, option string
+		want         bool
+	}{
+		{line: "persistence_timeout 600", option: "-p 600", want: true},
+		{line: "persistence_timeout 0"},
+	}
+	for _, test := range tests {
+		service := directService("192.0.2.1 80", test.line+"\n"+realServer("192.0.2.11 80", ""))
+		text, report := imported(t, instance+service, nil)
+		table := "-A -t 192.0.2.1:80 -s wlc " + test.option + "\n-a -t 192.0.2.1:80 -r 192.0.2.11:80 -g -w 0\n"
+		result, err := ImportIPVS("table", strings.NewReader(table))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, report := range []string{report, reportOf(result)} {
+			if strings.Contains(report, advice) != test.want {
+				t.Errorf("%+v: the report is\n%s", test, report)
+			}
+		}
+		wantNone(t, text+result.Text, "expire_quiescent_template")
+	}
 }
