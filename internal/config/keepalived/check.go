@@ -105,6 +105,7 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 	b.duration(c.Place, "timeout", timeout)
 	b.number(c.Place, "fall", fall)
 	b.number(c.Place, "rise", 1)
+	b.set(c.Place, "flap_damping", "false") // or rise would grow for a server that fails repeatedly
 	isHTTP := strings.HasSuffix(c.name, "_GET")
 	if !isHTTP {
 		return []*block{b}

@@ -77,6 +77,14 @@ func TestFailedServerKeepsItsRate(t *testing.T) {
 	}
 }
 
+// In keepalived, one success is enough, however often the server has failed before.
+func TestServerReturnsAtItsFirstSuccess(t *testing.T) {
+	text, _ := imported(t, instance+directService("192.0.2.1 80", realServer("192.0.2.11 80", "TCP_CHECK {\n}\n")), nil)
+	if check := loadConfig(t, text).Services[0].Checks[0]; check.Rise != 1 || check.FlapDamping {
+		t.Errorf("the check is %v", check)
+	}
+}
+
 // TestDevices translates addresses on other interfaces. An address on lo moves to the interface of
 // the virtual router.
 func TestDevices(t *testing.T) {
