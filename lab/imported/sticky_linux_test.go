@@ -18,6 +18,8 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
+const keepalivedCommand = "keepalived --dont-fork --log-console --no-syslog --use-file " + theirFile
+
 const (
 	expireTemplates = "/proc/sys/net/ipv4/vs/expire_quiescent_template"
 	keepTemplates   = "\n[ipvs]\nexpire_quiescent_template = false\n"
@@ -114,7 +116,7 @@ func TestKeepalivedKeepsPersistentClientsAtWeightZero(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)
 	testenv.Program(t, "keepalived", "keepalived")
-	s := newShopSite(t, "keepalived --dont-fork --log-console --no-syslog --use-file "+theirFile)
+	s := newShopSite(t, keepalivedCommand)
 	s.director.Write(theirFile, shop(2), 0o600)
 	s.daemon.Start()
 	s.awaitPool(serverA, serverB)

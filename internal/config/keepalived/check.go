@@ -96,7 +96,13 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 	fall := 1 + t.retries(c, rs, vs, retries)
 
 	b.duration(c.Place, "every", every)
-	b.duration(c.Place, "every_down", every) // keepalived doesn't slow down for a failed server
+	isHTTP := strings.HasSuffix(c.name, "_GET")
+	everyDown := every
+	if isHTTP { // keepalived checks a failed web server at the longer of the two intervals, even with retry 0
+		_, delay := t.checkTime("delay_before_retry", retryDelay, c, rs, vs)
+		everyDown = max(every, min(delay.Round(time.Millisecond), time.Hour))
+	}
+	b.duration(c.Place, "every_down", everyDown)
 	if fall > 1 {
 		retryLine, retryDelay := t.checkTime("delay_before_retry", retryDelay, c, rs, vs)
 		retryDelay = t.clamp(retryLine, retryDelay, 100*time.Millisecond, time.Hour, time.Millisecond)
@@ -106,7 +112,6 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 	b.number(c.Place, "fall", fall)
 	b.number(c.Place, "rise", 1)
 	b.set(c.Place, "flap_damping", "false") // or rise would grow for a server that fails repeatedly
-	isHTTP := strings.HasSuffix(c.name, "_GET")
 	if !isHTTP {
 		return []*block{b}
 	}

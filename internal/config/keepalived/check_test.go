@@ -77,7 +77,25 @@ func TestFailedServerKeepsItsRate(t *testing.T) {
 	}
 }
 
-// In keepalived, one success is enough, however often the server has failed before.
+// The intervals are those of keepalived 2.2.7, with delay_loop 2.
+func TestOnlyAFailedWebServerWaitsForALongerRetryDelay(t *testing.T) {
+	tests := map[string]time.Duration{
+		"HTTP_GET {\n":                                3 * time.Second,
+		"HTTP_GET {\ndelay_before_retry 1\n":          2 * time.Second,
+		"HTTP_GET {\nretry 0\ndelay_before_retry 5\n": 5 * time.Second,
+		"SSL_GET {\ndelay_before_retry 5\n":           5 * time.Second,
+		"TCP_CHECK {\ndelay_before_retry 5\n":         2 * time.Second,
+	}
+	for check, want := range tests {
+		service := directService("192.0.2.1 80", "delay_loop 2\n"+realServer("192.0.2.11 80", check+"}\n"))
+		text, _ := imported(t, instance+service, nil)
+		if got := loadConfig(t, text).Services[0].Checks[0].EveryDown; got != want {
+			t.Errorf("%q: every_down is %v, want %v", check, got, want)
+		}
+	}
+}
+
+// keepalived doesn't ask for more successes from a server that has failed before.
 func TestServerReturnsAtItsFirstSuccess(t *testing.T) {
 	text, _ := imported(t, instance+directService("192.0.2.1 80", realServer("192.0.2.11 80", "TCP_CHECK {\n}\n")), nil)
 	if check := loadConfig(t, text).Services[0].Checks[0]; check.Rise != 1 || check.FlapDamping {
