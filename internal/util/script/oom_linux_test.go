@@ -44,7 +44,9 @@ func TestScriptsAndTheirChildrenNeverInheritOOMProtection(t *testing.T) {
 			runScripts := func() {
 				own, errRead := capability.Read()
 				own.Effective &= test.keep
-				if err := errors.Join(errRead, capability.Write(own)); err != nil {
+				// The batch policy lets the script run ahead of this thread, even on a single CPU.
+				errBatch := unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_BATCH}, 0)
+				if err := errors.Join(errRead, errBatch, capability.Write(own)); err != nil {
 					t.Error(err)
 					return
 				}

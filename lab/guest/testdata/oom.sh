@@ -28,7 +28,9 @@ echo -1000 >/proc/$$/oom_score_adj
 
 cp /units/haldir.service $units/
 cp /units/hardening.conf $units/haldir.service.d/
-printf '%s\n' '[Service]' StandardOutput=append:/tmp/haldir.log ReadWritePaths=/run/leak >$units/haldir.service.d/test.conf
+# The batch policy lets a new script run ahead of haldir, as it would on a second CPU.
+printf '%s\n' '[Service]' CPUSchedulingPolicy=batch StandardOutput=append:/tmp/haldir.log ReadWritePaths=/run/leak \
+	>$units/haldir.service.d/test.conf
 for target in sysinit basic shutdown network-online; do
 	printf '%s\n' '[Unit]' DefaultDependencies=no >$units/$target.target
 done
