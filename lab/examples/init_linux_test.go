@@ -201,8 +201,10 @@ func TestInitLooksAtTheNetwork(t *testing.T) {
 			t.Errorf("%s: got %v and %s, want %q", vip, err, out, want)
 		}
 	}
-	if out := web1.run("haldir init --print 192.0.2.101 web2 2>/dev/null"); !strings.Contains(out, "router_id = 102") {
-		t.Errorf("with router ID 101 in use, got\n%s", out)
+	for _, h := range []host{web1, other} { // the master's own host has to hear it too
+		if out := h.run("haldir init --print 192.0.2.101 web2 2>/dev/null"); !strings.Contains(out, "router_id = 102") {
+			t.Errorf("with router ID 101 in use, %s got\n%s", h.name, out)
+		}
 	}
 	if files := web1.run("ls /etc/haldir"); files != "" {
 		t.Errorf("haldir init has left %s", files)

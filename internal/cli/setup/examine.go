@@ -45,7 +45,7 @@ func Examine(ctx context.Context, r Request) (*Result, error) {
 		return nil, err
 	}
 
-	segment := preflight.Listen(ctx, cfg)
+	segment := preflight.Listen(ctx, cfg, true /* ownAdverts */)
 	if err := cmp.Or(ctx.Err(), p.checkFree(segment)); err != nil {
 		return nil, err
 	}

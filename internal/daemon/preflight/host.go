@@ -30,7 +30,7 @@ func Director(ctx context.Context, cfg *config.Config) (errs, warnings config.Di
 	unitProblem := func(unit string, listed []string) string {
 		return cmp.Or(manager.Problem(ctx, unit), manager.Survivors(ctx, unit, listed))
 	}
-	segmentWarnings := Listen(ctx, cfg).warnings()
+	segmentWarnings := Listen(ctx, cfg, false /* ownAdverts */).warnings()
 	unitWarnings := checkUnits(cfg, unitProblem)
 	return nil, slices.Concat(kernelWarnings, segmentWarnings, unitWarnings)
 }

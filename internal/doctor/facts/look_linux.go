@@ -53,7 +53,7 @@ func LookAround(ctx context.Context, want Look) *Segment {
 	for _, name := range want.Listen {
 		for _, family := range []vrrp.Family{vrrp.IPv4, vrrp.IPv6} {
 			wait.Go(func() {
-				heard, err := listenVRRP(ctx, name, family, want.For)
+				heard, err := listenVRRP(ctx, name, family, want)
 				mu.Lock()
 				defer mu.Unlock()
 				s.Adverts = append(s.Adverts, heard...)
@@ -85,11 +85,11 @@ const maxAdvertSize = 2048
 const maxAdverts = 512
 
 // listenVRRP collects the adverts on an interface. It drops repetitions.
-func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.Duration) ([]Advert, error) {
-	listening, cancel := context.WithTimeout(ctx, wait)
+func listenVRRP(ctx context.Context, name string, family vrrp.Family, want Look) ([]Advert, error) {
+	listening, cancel := context.WithTimeout(ctx, want.For)
 	defer cancel()
 	var heard []Advert
-	err := HearAdverts(listening, name, family, func(a Advert, _ vrrp.Datagram) {
+	err := hearAdverts(listening, name, family, want.OwnAdverts, func(a Advert, _ vrrp.Datagram) {
 		known := slices.ContainsFunc(heard, func(h Advert) bool { return h.VRID == a.VRID && reflect.DeepEqual(h, a) })
 		if !known && len(heard) < maxAdverts {
 			heard = append(heard, a)
@@ -101,6 +101,10 @@ func listenVRRP(ctx context.Context, name string, family vrrp.Family, wait time.
 // HearAdverts passes the adverts that arrive at an interface to a function, until ctx ends. It fails only if it cannot
 // begin to listen.
 func HearAdverts(ctx context.Context, name string, family vrrp.Family, sink AdvertSink) error {
+	return hearAdverts(ctx, name, family, false /* alsoSent */, sink)
+}
+
+func hearAdverts(ctx context.Context, name string, family vrrp.Family, alsoSent bool, sink AdvertSink) error {
 	ifi, err := net.InterfaceByName(name)
 	if err != nil {
 		return err
@@ -114,10 +118,15 @@ func HearAdverts(ctx context.Context, name string, family vrrp.Family, sink Adve
 	leave := joinGroup(ifi, family.Group())
 	defer leave()
 	onlyVRRP := []bpf.Instruction{
+		bpf.LoadExtension{Num: bpf.ExtProto},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(etherType), SkipFalse: 3},
 		bpf.LoadAbsolute{Off: protocolAt, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.Protocol, SkipFalse: 1},
 		bpf.RetConstant{Val: maxAdvertSize},
 		bpf.RetConstant{Val: 0},
+	}
+	if alsoSent {
+		etherType = unix.ETH_P_ALL // only such a socket gets outgoing packets
 	}
 	conn, err := rawip.Listen(ifi, packet.Datagram, etherType, onlyVRRP)
 	if err != nil {

@@ -53,6 +53,8 @@ type Look struct {
 	// answers in the name of other hosts, as the network of some clouds does.
 	Own    []Question
 	Listen []string // interfaces, for VRRP adverts
+	// OwnAdverts also collects the adverts that this host sends, such as those of a keepalived.
+	OwnAdverts bool
 	// Packets are test packets for the firewall of this host. If there are none, the firewall is not observed.
 	Packets []nftrace.Packet
 	// Connect lists TCP services to connect to.
