@@ -37,18 +37,21 @@ func (p *Plan) chooseProxy(servers []facts.Server) (err error) {
 		if len(onPort) == 0 {
 			continue // it may not be installed yet, and the trial of its tracker says so
 		}
-		server, everywhere := slicesx.Find(onPort, func(s facts.Server) bool {
-			return s.Accepts(p.VIP.Addr()) && s.Accepts(p.loopback())
-		})
-		if !everywhere {
+		server, servesClients := slicesx.Find(onPort, func(s facts.Server) bool { return s.Accepts(p.VIP.Addr()) })
+		if !servesClients {
 			server = onPort[0]
 		}
+		servesTracker := slices.ContainsFunc(onPort, func(s facts.Server) bool { return s.Accepts(p.loopback()) })
+		listens := fmt.Sprintf("%s listens only on %s", cmp.Or(server.Program, "a server"), server.At)
+		fix := preflight.HowToListen(server, p.VIP.Addr())
 		switch {
 		case preflight.IsDatabase(server):
 			return databaseError(server)
-		case !everywhere:
-			return fmt.Errorf("%s listens only on %s, but both clients and haldir's tracker have to reach it: %s",
-				cmp.Or(server.Program, "a server"), server.At, preflight.HowToListen(server, p.VIP.Addr()))
+		case !servesClients:
+			return fmt.Errorf("%s, so clients can't reach it at the VIP: %s", listens, fix)
+		case !servesTracker:
+			return fmt.Errorf("%s, so haldir can't check it on the backup: add a listener on %s, or %s",
+				listens, netip.AddrPortFrom(p.loopback(), port), fix)
 		}
 		p.Programs[port] = server.Program
 	}
@@ -66,6 +69,8 @@ func proxyPorts(servers []facts.Server) ([]uint16, error) {
 	}
 	web := slicesx.Filter(ports, isWebPort)
 	database := slices.IndexFunc(public, preflight.IsDatabase)
+	isWebProxy := func(s facts.Server) bool { return preflight.IsProxy(s) && isWebPort(s.At.Port()) }
+	hidden := slices.IndexFunc(servers, isWebProxy)
 	switch {
 	case len(web) > 0: // the other ports are usually for statistics
 		return web, nil
@@ -73,6 +78,8 @@ func proxyPorts(servers []facts.Server) ([]uint16, error) {
 		return nil, fmt.Errorf("found %s: choose the ports that clients use with --port", phrase.List(names, maxListed))
 	case len(ports) == 0 && database >= 0:
 		return nil, databaseError(public[database])
+	case len(ports) == 0 && hidden >= 0: // it's on a loopback address, which chooseProxy explains
+		return []uint16{servers[hidden].At.Port()}, nil
 	}
 	return ports, nil
 }
