@@ -15,14 +15,14 @@ import (
 // Config returns the text of haldir.toml.
 func (p *Plan) Config() string {
 	var f file
-	f.WriteString("# Use this same file on both nodes. man haldir.toml describes every setting.\n")
+	f.WriteString("# Use the same config on every machine. man haldir.toml describes every setting.\n")
 	p.writeVRRP(&f)
 	if p.balances() {
 		p.writeService(&f)
 	}
 	if p.Sync != "" {
 		f.table("[connection_sync]", "copies open connections to the backup, so they survive a crash")
-		f.set("interface", strconv.Quote(p.Sync), "any host on this network can forge the sync, so prefer a private one")
+		f.set("interface", strconv.Quote(p.Sync), "the sync isn't authenticated, so use a network you trust")
 		f.set("id", fmt.Sprint(p.RouterID), "unique on that network")
 	}
 	return f.String()
@@ -58,7 +58,7 @@ func (p *Plan) writeVRRP(f *file) {
 		f.set("track", array(links), "move the VIP if the link to the real servers fails")
 	case len(p.Ports) > 0 && !p.balances():
 		f.set("keep_if_all_down", "true", "keep the VIP even if the server is down on both nodes")
-		f.set("track", "[", "move the VIP when the server stops answering")
+		f.set("track", "[", "move the VIP if this check of the server fails")
 		for _, port := range p.Ports {
 			fmt.Fprintf(f, "  %s,\n", p.tracker(port))
 		}
@@ -130,12 +130,12 @@ func (p *Plan) writeService(f *file) {
 	f.set("listen", array(listen), "what clients connect to")
 	f.set("forward", strconv.Quote(p.Forward), modePurposes[p.Forward])
 	if p.Sync != "" {
-		f.set("load", `"always"`, "the backup loads it too, so it knows how busy each server is")
+		f.set("load", `"always"`, "also on the backup, which counts each server's connections")
 	}
 	if p.servesWeb() {
 		f.set("on_failure", `"drain"`, "a server that fails its check can finish its requests")
 		f.set("drain", `"1m"`, "for up to this long")
-		f.set("panic", `"1%"`, "if all servers fail, as in a load spike, keep using them")
+		f.set("panic", `"1%"`, "if under 1% are healthy, as in a load spike, use them all")
 	}
 
 	check := []string{`type = "tcp"`}

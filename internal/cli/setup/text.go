@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/forwarding"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -37,8 +38,7 @@ func (p *Plan) Choices() string {
 		servers := phrase.List(slicesx.Map(p.Real, formatReal), maxListed)
 		line("Balancing", "%s to %s; checked by %s", strings.ToUpper(p.Forward), servers, check)
 	case len(p.Ports) == 0:
-		line("Server", "found no known proxy, so this is a plain VIP with no tracker or linger. "+
-			"To track a server, use --port")
+		line("Server", "no known proxy is listening, so this is a plain VIP with no tracker or linger")
 	default:
 		servers := slicesx.Map(p.Ports, func(port uint16) string {
 			return fmt.Sprintf("%s on port %d", cmp.Or(p.Programs[port], "nothing yet"), port)
@@ -51,6 +51,10 @@ func (p *Plan) Choices() string {
 	}
 	if p.balances() && p.Sync == "" {
 		line("Sync", "left out, because the connection sync needs an IPv4 address on %s", p.VIP.Interface)
+	}
+	if len(p.Ports) == 0 {
+		b.WriteString("\nA plain VIP only moves when a node or its link fails. If it should follow a server, delete this " +
+			"config, and run haldir init again with --port.\n")
 	}
 	return b.String()
 }
@@ -84,11 +88,11 @@ func (r *Result) Steps(site Site) (steps []Step) {
 			"[ -e "+key+" ] || haldir pair key > "+key)
 	}
 	if len(r.Firewall) > 0 {
-		add("On both nodes, open the firewall for the other node and for clients. "+
+		add("On both nodes, open the firewall for "+r.traffic()+". "+
 			"Skip a port that you've already opened the way you want:", r.Firewall...)
 	}
-	add(fmt.Sprintf("Install haldir on %s. Then, on %s, copy both files there. If you copy them another way, "+
-		"make sure only root can read the pair key:", r.Other, r.Node),
+	add(fmt.Sprintf("Install haldir on %s, but don't run haldir init there. Copy both files from %s instead. "+
+		"If root can't log in, copy them another way, and give the key to root with mode 600:", r.Other, r.Node),
 		fmt.Sprintf("scp -p %s %s %s:%s", config, key, r.OtherHost, directory))
 	if site.CustomPath || site.CustomNode {
 		for _, node := range []string{r.Node, r.Other} {
@@ -110,16 +114,37 @@ func (r *Result) Steps(site Site) (steps []Step) {
 			copies = slicesx.Include(copies, fmt.Sprintf("scp %s %s:/etc/haldir/haldir.toml", config, scpHost(server.Addr())))
 		}
 		add("Install haldir on the real servers. Then, on "+r.Node+", copy the config there:", copies...)
-		add("On each real server, have haldir set up the VIP. Your server has to listen on all addresses:",
-			"systemctl enable --now haldir-realserver")
+		accept := "clients from anywhere"
+		if r.Forward == forwarding.TUN {
+			accept += ", and IP-in-IP from the nodes"
+		}
+		add("On each real server, have haldir set up the VIP. Your server has to listen on all addresses, "+
+			"and its firewall has to accept "+accept+":", "systemctl enable --now haldir-realserver")
 	case forwarding.NAT:
 		add("On each real server, change the default gateway, and also save it in the network settings. "+
 			"This reroutes SSH from other networks too, so use a console or log in from a node:",
 			"ip route replace default via "+r.Gateway.Addr().String())
 	}
 	// Only a node that has the pair key notices that the other one lacks it.
-	add("On "+r.Node+", check that the status starts with OK, which takes a few seconds:", "haldir status")
+	add("Wait 15 seconds, and check on "+r.Node+" that the status starts with OK. Then try the VIP from a client:",
+		"haldir status")
 	return steps
+}
+
+// traffic says what the firewall commands are for.
+func (p *Plan) traffic() string {
+	all := []string{"VRRP", fmt.Sprintf("status messages (port %d)", peermsg.Port)}
+	if p.Sync != "" {
+		all = append(all, "the connection sync")
+	}
+	if len(p.Ports) > 0 {
+		all = append(all, "your clients")
+	}
+	if p.Forward == forwarding.NAT {
+		all = append(all, "the real servers' replies")
+	}
+	last := len(all) - 1
+	return strings.Join(all[:last], ", ") + " and " + all[last]
 }
 
 func scpHost(addr netip.Addr) string {
