@@ -127,6 +127,9 @@ type Server struct {
 	Weight   uint32 `json:"weight"`
 	Active   uint32 `json:"active_connections"`   // active connections
 	Inactive uint32 `json:"inactive_connections"` // inactive connections
+	// Persistent counts the clients that persistence sends to this server even at weight 0. It is set only with
+	// expire_quiescent_template = false. In the result of a drain, it counts those that had to move.
+	Persistent uint32 `json:"persistent_clients,omitempty"`
 	// Master is true if this node holds the address of the service. Otherwise the connections do not pass through this
 	// node.
 	Master bool      `json:"master"`

@@ -82,14 +82,17 @@ func (c *overrideCommand) drain(ctx context.Context) error {
 
 // cutAtDeadline reports whether a drain has cut connections itself. If it ends earlier, a failed check has cut them.
 func cutAtDeadline(d *api.Override) bool {
-	return d.Left > 0 && !d.Until.IsZero() && !d.Ended.Before(d.Until)
+	return d.Left > 0 && timedOut(d)
 }
+
+func timedOut(d *api.Override) bool { return !d.Until.IsZero() && !d.Ended.Before(d.Until) }
 
 // awaitDrain shows the progress of a drain until it ends, and returns the last state of its server.
 func (c *overrideCommand) awaitDrain(ctx context.Context, server api.Server) (api.Server, error) {
 	defer showProgress(c.stderr, "")
 	name := server.Service + " " + server.Real
 	var peak uint32        // the largest number of connections so far
+	var persistent uint32  // the persistent clients at the last reading before the end
 	var informed time.Time // when the node with the connections last answered
 	for pause := time.Duration(0); ; pause = drainPollInterval {
 		d := server.Draining()
@@ -98,8 +101,12 @@ func (c *overrideCommand) awaitDrain(ctx context.Context, server api.Server) (ap
 		case d == nil:
 			return server, fmt.Errorf("another user ended the drain of %s", name)
 		case !d.Ended.IsZero():
+			if timedOut(d) {
+				server.Persistent = persistent
+			}
 			return server, nil
 		case server.Master:
+			persistent = server.Persistent
 			informed = time.Now()
 			peak = max(peak, server.Active+server.Inactive)
 			showProgress(c.stderr, render.DrainProgress(server, *d, peak))

@@ -165,6 +165,10 @@ func TestDrainCommandWaits(t *testing.T) {
 	late.Left = 3
 	failed := over
 	failed.Left = 2
+	expired := late
+	expired.Left = 0
+	sticky := realServer(0, 0, going)
+	sticky.Persistent = 2
 	elsewhere := realServer(0, 0, going)
 	elsewhere.Master = false
 	tests := map[string]struct {
@@ -181,6 +185,16 @@ func TestDrainCommandWaits(t *testing.T) {
 			servers: []api.Server{realServer(0, 9, going), realServer(0, 0, late)},
 			status:  exitProblem,
 			says:    "web 192.0.2.11: removed after 5m; 3 connections cut\n",
+		},
+		"persistent clients at the deadline": {
+			servers: []api.Server{sticky, realServer(0, 0, expired)},
+			status:  exitDone,
+			says:    "web 192.0.2.11: removed after 5m; no connection was cut; 2 persistent clients had to move\n",
+		},
+		"persistent clients that have finished": {
+			servers: []api.Server{sticky, realServer(0, 0, over)},
+			status:  exitDone,
+			says:    "web 192.0.2.11: removed after 1m30s; no connection was cut\n",
 		},
 		"a failed check": {
 			servers: []api.Server{realServer(0, 9, going), realServer(0, 0, failed)},

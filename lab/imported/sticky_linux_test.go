@@ -165,7 +165,7 @@ func TestDrainWaitsForPersistentClients(t *testing.T) {
 	s.awaitPool(serverA, serverB)
 	s.wantServer("at first", regularUser, serverA)
 
-	s.director.Run("haldir drain --no-wait " + serverA)
+	s.wantOutput("haldir drain --no-wait "+serverA, "it keeps 1 persistent client")
 	s.wantServer("during the drain", regularUser, serverA)
 	s.wantServer("during the drain", newUser, serverB)
 	// Without the wait for its template, the drain would end after about 5 s without traffic.
@@ -173,6 +173,9 @@ func TestDrainWaitsForPersistentClients(t *testing.T) {
 	testenv.Must(t, json.Unmarshal([]byte(s.director.Run("haldir drain --json --timeout 15s web "+serverA)), &server))
 	if d := server.Draining(); d.Ended.Before(d.Until) || d.Left != 0 {
 		t.Errorf("the drain is %+v, want it to end at its timeout and cut nothing", d)
+	}
+	if server.Persistent != 1 {
+		t.Errorf("the drain reports %d persistent clients that had to move, want 1", server.Persistent)
 	}
 	s.Await("the removal of the server", func() (string, bool) {
 		live, err := s.ipvs.Read(s.Context())

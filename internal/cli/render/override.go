@@ -27,8 +27,17 @@ func Server(server api.Server) string {
 	default:
 		text += fmt.Sprintf("; in the kernel with weight %d, %d active and %d inactive connections",
 			server.Weight, server.Active, server.Inactive)
+		text += persistentClients("; it keeps %s", server)
 	}
 	return text + Others(server.Others)
+}
+
+// persistentClients formats the number of clients that stay on a server at weight 0. It is empty if there are none.
+func persistentClients(format string, server api.Server) string {
+	if server.Persistent == 0 {
+		return ""
+	}
+	return fmt.Sprintf(format, phrase.Count(int(server.Persistent), "persistent client"))
 }
 
 // Others lists the other directors to which the order also applies.
@@ -88,6 +97,9 @@ func Drained(server api.Server) string {
 	case !d.Ended.IsZero():
 		how = fmt.Sprintf("removed after %s; no connection was cut", took)
 	}
+	if !d.Ended.IsZero() {
+		how += persistentClients("; %s had to move", server)
+	}
 	return fmt.Sprintf("%s %s: %s%s", server.Service, server.Real, how, Others(server.Others))
 }
 
@@ -145,8 +157,8 @@ func DrainProgress(server api.Server, d api.Override, peak uint32) string {
 	if remaining := elapsed(server.At, d.Until); remaining != "" {
 		left = remaining + " left"
 	}
-	return fmt.Sprintf("draining %s %s [%s] %d active, %d inactive, %s",
-		server.Service, server.Real, bar, server.Active, server.Inactive, left)
+	return fmt.Sprintf("draining %s %s [%s] %d active, %d inactive%s, %s",
+		server.Service, server.Real, bar, server.Active, server.Inactive, persistentClients(", %s", server), left)
 }
 
 // renderOverride returns an override with its author, age and reason.

@@ -167,11 +167,13 @@ func (b backend) Server(ctx context.Context, serviceName, realName string) (api.
 	var service config.Service
 	var real config.Real
 	var out api.Server
+	var keepsClients bool
 	err := d.doErr(ctx, func() (err error) {
 		service, real, err = desired.FindReal(d.index.Config, serviceName, realName)
 		if err != nil {
 			return err
 		}
+		keepsClients = d.index.Config.KeepsClientsAtWeightZero(&service)
 		out = api.Server{
 			Service:   service.Name,
 			Real:      real.String(),
@@ -204,6 +206,9 @@ func (b backend) Server(ctx context.Context, serviceName, realName string) (api.
 	out.Weight = count.Weight
 	out.Active = count.Active
 	out.Inactive = count.Inactive
+	if keepsClients {
+		out.Persistent = count.Templates
+	}
 	return out, nil
 }
 
