@@ -41,6 +41,11 @@ var firewallKinds = []Kind{
 	{"firewall-untested", Note, "if it drops them, clients get no answer"},
 }
 
+// IsOfFirewall reports whether a finding is about packets that netfilter drops.
+func (f Finding) IsOfFirewall() bool {
+	return slices.ContainsFunc(firewallKinds, func(k Kind) bool { return k.ID == f.ID })
+}
+
 // markKinds concern services that match packets by firewall mark.
 var markKinds = []Kind{
 	{"mark-missing", Fault, "the packets are not balanced, because the service matches them by their mark"},
