@@ -26,8 +26,8 @@ type Outcome struct {
 	Winner string `json:"winner,omitempty"`
 	// FirstStays is true if a node that is already master stays master when others start.
 	FirstStays bool `json:"first_stays"`
-	// CatchUp is how long the winner waits for fresh health results and the connection table when it returns. It's zero if
-	// it doesn't wait, or doesn't preempt.
+	// CatchUp is how long the winner waits for fresh health results and the connection table when it returns. It's
+	// zero if it doesn't wait, or doesn't preempt.
 	CatchUp time.Duration `json:"catch_up_ns,omitempty"`
 }
 

@@ -204,7 +204,7 @@ func TestDecide(t *testing.T) {
 		"the sync and a stall":           {events{syncs, stalls}, Preempt, Stalled},
 		"the sync and units":             {events{syncs, runsUnits, later(delay)}, Wait, CatchingUp},
 		"the sync and unchecked servers": {events{syncs, unchecked, later(catchUp)}, Wait, Unchecked},
-		"the sync and a second fault":    {events{syncs, later(catchUp - 1), away, rejoins, later(delay)}, Wait, CatchingUp},
+		"the sync and a second fault":    {events{syncs, later(catchUp), away, rejoins}, Wait, CatchingUp},
 		"the sync after an empty pool":   {events{syncs, worse, later(time.Hour), asGood, later(delay)}, Wait, CatchingUp},
 		"the sync and lost messages":     {events{syncs, worse, forgets, worse, later(time.Hour)}, Stay, Worse},
 
