@@ -36,7 +36,7 @@ type DrillOutcome struct {
 // DrillNote is a journal entry about a drill.
 type DrillNote struct {
 	Fault  string `json:"fault"`            // the name of the fault
-	What   string `json:"what"`             // "began", "taken back", "accepted", or the result of the drill
+	What   string `json:"what"`             // "began", "taken back", "not taken back", "accepted", or the drill's result
 	Detail string `json:"detail,omitempty"` // more about it
 }
 

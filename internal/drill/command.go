@@ -35,10 +35,27 @@ var failoverFault = Fault{
 	},
 	// Failback succeeds even if this node already has its roles back.
 	undo: func(ctx context.Context, n *Node, _ Record) error {
-		_, err := n.Client.Failback(ctx)
-		return err
+		result, err := n.Client.Failback(ctx)
+		if err != nil || result.Done {
+			return err
+		}
+		s, err := n.status(ctx)
+		if err != nil {
+			return err
+		}
+		for _, h := range result.Handovers {
+			if r, _ := routerStatus(s, h.Router); h.Problem != "" && r.Ceded {
+				return fmt.Errorf("%w: %s: %s; once that's fixed, run haldir failback",
+					errFailbackRefused, h.Router, h.Problem)
+			}
+		}
+		return nil
 	},
 }
+
+// errFailbackRefused means that this node still waits for a failback after the drill. Retrying is pointless, because
+// the cause, such as a failed tracker, may last until an operator fixes it.
+var errFailbackRefused = errors.New("the failback was refused")
 
 var reloadFault = Fault{
 	Name:  "reload",

@@ -88,6 +88,9 @@ func (n *Node) endFault(f Fault, r Record) (Moment, error) {
 		if err == nil {
 			return n.recordUndone(f, r)
 		}
+		if errors.Is(err, errFailbackRefused) {
+			return n.recordRefused(f, err)
+		}
 		if timeoutErr := syncx.Sleep(ctx, undoRetryDelay); timeoutErr != nil {
 			err = errors.Join(fmt.Errorf("ending the fault %q", f.Name), err)
 			return momentOf(Undone, err), err

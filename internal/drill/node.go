@@ -2,6 +2,7 @@ package drill
 
 import (
 	"context"
+	"errors"
 	"os"
 	"time"
 
@@ -33,8 +34,9 @@ func (n *Node) status(ctx context.Context) (api.Status, error) {
 
 // The journal entries that a drill writes before its result is known.
 const (
-	noteBegan     = "began"
-	noteTakenBack = "taken back"
+	noteBegan        = "began"
+	noteTakenBack    = "taken back"
+	noteNotTakenBack = "not taken back"
 )
 
 // note adds an entry to the journal of this node. If the director process is not running, note waits for it. Errors do
@@ -63,4 +65,12 @@ func (n *Node) recordUndone(f Fault, r Record) (Moment, error) {
 		n.note(f.Name, noteTakenBack, "")
 	}
 	return m, err
+}
+
+// recordRefused leaves a fault to the operator. It removes the record, so that nothing retries later, and notes the
+// reason in the journal.
+func (n *Node) recordRefused(f Fault, refusal error) (Moment, error) {
+	n.note(f.Name, noteNotTakenBack, refusal.Error())
+	err := errors.Join(refusal, statefile.Remove(history.RecordPath(n.RunDir)))
+	return momentOf(Undone, err), err
 }

@@ -94,6 +94,9 @@ func timeline(node string, f Fault, run runState) []report.Moment {
 		switch {
 		case m.Step == Begun: // clients may notice the fault from now on
 			all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Injected, Text: begun})
+		case m.Step == Undone && m.Problem != "":
+			text := "Ending the fault failed: " + m.Problem
+			all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Restored, Text: text})
 		case m.Step == Undone:
 			all = append(all, report.Moment{At: m.At, Node: node, Kind: report.Restored, Text: undone})
 		case m.Problem != "": // here and below, the step is Done

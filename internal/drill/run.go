@@ -221,6 +221,10 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, run *ru
 			if faultCaused && d.measuresReturn() {
 				handedOver = time.After(stepDistance)
 			}
+			if m.Step == Undone && m.Problem != "" {
+				d.Say("Ending the fault failed: %s.", m.Problem)
+				return
+			}
 			if m.Step == Undone {
 				d.Say("%s", report.TakenBack)
 				return
@@ -370,10 +374,14 @@ func (n *Node) Restore(ctx context.Context) (Record, error) {
 		return r, fmt.Errorf("a drill of a different version did not end the fault %q: end it by hand, then remove %s",
 			r.Fault, history.RecordPath(n.RunDir))
 	}
-	if err := n.undo(ctx, f, r); err != nil {
+	err := n.undo(ctx, f, r)
+	if errors.Is(err, errFailbackRefused) {
+		_, err = n.recordRefused(f, err)
+	}
+	if err != nil {
 		return r, fmt.Errorf("ending the fault of an earlier drill: %w", err)
 	}
-	_, err := n.recordUndone(f, r)
+	_, err = n.recordUndone(f, r)
 	return r, err
 }
 
@@ -390,7 +398,7 @@ func (n *Node) Recover(ctx context.Context) (Record, error) {
 		if err == nil {
 			return r, nil
 		}
-		if time.Now().After(until) {
+		if errors.Is(err, errFailbackRefused) || time.Now().After(until) {
 			return r, err
 		}
 		time.Sleep(undoRetryDelay)

@@ -34,6 +34,8 @@ type rehearsed struct {
 	notes  []string
 	others []api.OtherEvents
 	meddle func(*rehearsed) // called during the fault, with the lock held
+	// refusal is the problem with which a failback is refused, if it is.
+	refusal string
 }
 
 func (r *rehearsed) Status(context.Context) (api.Status, error) {
@@ -63,6 +65,10 @@ func (r *rehearsed) Failover(context.Context, api.FailoverRequest) (api.Failover
 func (r *rehearsed) Failback(context.Context) (api.FailoverResult, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.refusal != "" {
+		r.status.Routers[0].Ceded = true
+		return api.FailoverResult{Handovers: []api.Handover{{Router: "edge", Problem: r.refusal}}}, nil
+	}
 	r.status.Routers[0].State = "master"
 	return api.FailoverResult{}, nil
 }
@@ -282,6 +288,30 @@ func TestDisturbedDrillDoesNotPass(t *testing.T) {
 				t.Errorf("the journal has %q, want %q", r.notes, want)
 			}
 		})
+	}
+}
+
+func TestDrillAdmitsARefusedFailback(t *testing.T) {
+	r := &rehearsed{refusal: "lvs1 cannot take over: uplink is down"}
+	r.meddle = func(r *rehearsed) {
+		r.status.Routers[0].Trackers = []api.TrackerStatus{{Name: "uplink", State: "down"}}
+	}
+	d, said := rehearsal(t, r, &watcher{})
+	d.Timers.Return = -hearingTimeout // don't wait for a recovery that can't happen
+	got, err := d.Run(t.Context())
+	testenv.Must(t, err)
+	advice := r.refusal + "; once that's fixed, run haldir failback"
+	if !strings.Contains(said.String(), advice) || strings.Contains(said.String(), report.TakenBack) {
+		t.Errorf("the drill said %q", said)
+	}
+	if !slices.ContainsFunc(got.Timeline, func(m report.Moment) bool { return strings.Contains(m.Text, advice) }) {
+		t.Errorf("the timeline lacks the refusal: %+v", got.Timeline)
+	}
+	if want := []string{"began", "not taken back", string(report.NotMeasured)}; !slices.Equal(r.notes, want) {
+		t.Errorf("the journal has %q, want %q", r.notes, want)
+	}
+	if u, err := history.Underway(d.RunDir); u != nil || err != nil {
+		t.Errorf("the drill is still underway: %+v, %v", u, err)
 	}
 }
 
