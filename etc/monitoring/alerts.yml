@@ -80,7 +80,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.pair }}: failures have moved {{ $labels.router }} three times or more within an hour"
-          description: haldir events shows each cause. If adverts were missed, look for packet loss and pauses, or raise interval. Otherwise a longer preempt_delay damps the moves.
+          description: haldir events shows each cause. If adverts were missed, look for packet loss and pauses, or raise interval; if multicast is lossy, set peers. If a restart fails a tracker, raise its fall. Otherwise a longer preempt_delay damps the moves.
 
       - alert: HaldirRedundancyUnknown
         expr: haldir_info unless on (job, instance) haldir_redundant unless on (job, instance) (haldir_anycast_offered unless on (job, instance) haldir_vrrp_state)
