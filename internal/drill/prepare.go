@@ -131,7 +131,8 @@ func timersOf(cfg *config.Config, elections []simulate.Outcome) Timers {
 				continue
 			}
 			timers.Crash = max(timers.Crash, simulate.RoundUp(n.Crash)+untilRelay)
-			untilPreemption := n.MasterDown + cfg.VRRP[i].PreemptDelay
+			// Catching up only starts once a pool has recovered, which can take just as long.
+			untilPreemption := n.MasterDown + o.CatchUp + max(o.CatchUp, cfg.VRRP[i].PreemptDelay)
 			timers.Return = max(timers.Return, untilPreemption)
 		}
 		timers.Pause = max(timers.Pause, cfg.VRRP[i].PauseTimeout())

@@ -12,7 +12,7 @@ import (
 // recoveryProgress explains what a drill waits for after its fault.
 type recoveryProgress struct {
 	unrestored string // in the last line
-	delayed    bool   // a line has named preempt_delay
+	delayed    bool   // a line has named the delay
 }
 
 // next returns a line of progress, or "" if there is nothing new. The parameter unrestored is the result of Left.
@@ -23,28 +23,32 @@ func (p *recoveryProgress) next(s api.Status, unrestored string) string {
 	}
 	changed := unrestored != p.unrestored
 	p.unrestored = unrestored
-	left := delayLeft(s).Round(time.Second)
+	left, cause := delayLeft(s)
+	left = left.Round(time.Second)
 	switch {
 	case left > 0 && !p.delayed:
 		p.delayed = true
-		return fmt.Sprintf("Waiting %v (preempt_delay) for %s to take the addresses back.", left, s.Node)
+		return fmt.Sprintf("Waiting %v (%s) for %s to take the addresses back.", left, cause, s.Node)
 	case changed && left == 0:
 		return fmt.Sprintf("Waiting for the pair to recover: %s.", strings.TrimSuffix(unrestored, "."))
 	}
 	return ""
 }
 
-// waitsForDelay is the reason of an api.Wait for preempt_delay.
-const waitsForDelay = "higher"
+// delays names the cause of each api.Wait that has a fixed length, by its reason.
+var delays = map[string]string{"higher": "preempt_delay", "catching-up": "health results and the connection table"}
 
-// delayLeft returns how long preempt_delay still keeps this node from becoming master.
-func delayLeft(s api.Status) (left time.Duration) {
+// delayLeft returns how long a fixed delay still keeps this node from becoming master, and its cause.
+func delayLeft(s api.Status) (left time.Duration, cause string) {
 	for _, r := range s.Routers {
 		for _, n := range r.Nodes {
-			if n.Node == s.Node && n.Wait != nil && n.Wait.Reason == waitsForDelay {
-				left = max(left, n.Wait.Left.Duration())
+			if n.Node != s.Node || n.Wait == nil {
+				continue
+			}
+			if name, fixed := delays[n.Wait.Reason]; fixed && n.Wait.Left.Duration() > left {
+				left, cause = n.Wait.Left.Duration(), name
 			}
 		}
 	}
-	return left
+	return left, cause
 }

@@ -2,8 +2,11 @@ package drill
 
 import (
 	"testing"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/simulate"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
@@ -39,6 +42,21 @@ func TestRecoveryOmitsTheVerdictOfAStartingNode(t *testing.T) {
 	s.Processes[0].Since = s.At
 	const want = "Waiting for the pair to recover: haldir is starting on lvs1."
 	if got := new(recoveryProgress).next(s, "lvs2 is silent"); got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+func TestRecoveryWaitsForANodeThatCatchesUp(t *testing.T) {
+	election := simulate.Outcome{CatchUp: 65 * time.Second, Nodes: []simulate.Node{{MasterDown: 3 * time.Second}}}
+	timers := timersOf(&config.Config{VRRP: []config.VRRP{{}}}, []simulate.Outcome{election})
+	if want := 133 * time.Second; timers.Return != want {
+		t.Errorf("the return may take %v, want %v", timers.Return, want)
+	}
+
+	s := healthyStatus()
+	s.Routers[0].Nodes = []api.NodeRole{{Node: "lvs1", Wait: &api.Wait{Reason: "catching-up", Left: 68_000}}}
+	const want = "Waiting 1m8s (health results and the connection table) for lvs1 to take the addresses back."
+	if got := new(recoveryProgress).next(s, "lvs1 is backup"); got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
