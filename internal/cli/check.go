@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,6 +21,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/simulate"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/preflight"
+	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
@@ -163,7 +165,8 @@ func (c *checkCommand) run(ctx context.Context) error {
 		return c.print(report, "", success)
 	}
 	render.PrintWarnings(c.stdout, cfg.Warnings)
-	fmt.Fprint(c.stdout, render.Check(cfg, elections, servedHere(cfg)))
+	mayLinger := sync.OnceValue(func() bool { return !c.director || preflight.MayLinger(relay.Try()) })
+	fmt.Fprint(c.stdout, render.Check(cfg, elections, servedHere(cfg), mayLinger))
 	render.PrintPools(c.stdout, pools, c.paint())
 	if refused {
 		fmt.Fprintf(c.stderr, "The running haldir would refuse it:\n%s\n", strings.Join(running.Errors, "\n"))

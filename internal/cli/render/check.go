@@ -50,8 +50,8 @@ func PrintWarnings(w io.Writer, warnings config.Diagnostics) {
 }
 
 // Check formats a valid configuration: its elections, or what it means for a host that is not a node. The parameter
-// serves lists the services of which this host is a real server.
-func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Service) string {
+// serves lists the services of which this host is a real server. mayLinger reports whether linger could work here.
+func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Service, mayLinger func() bool) string {
 	head := fmt.Sprintf("The configuration is valid: %s, %s.\n",
 		countBlocks(cfg), phrase.Count(len(cfg.Services), "service"))
 	if !cfg.Directs() {
@@ -68,7 +68,8 @@ func Check(cfg *config.Config, elections []simulate.Outcome, serves []config.Ser
 		block, _ := slicesx.Find(cfg.VRRP, func(v config.VRRP) bool {
 			return v.Name == config.Block(o.VRRP)
 		})
-		texts = append(texts, describeElection(o, cfg.Trackers(block)), describePause(block), advice(cfg, block, o))
+		election := describeElection(o, cfg.Trackers(block))
+		texts = append(texts, election, describePause(block), advice(cfg, block, o, mayLinger))
 	}
 	for _, a := range cfg.Anycast {
 		texts = append(texts, describeAnycast(cfg, a))

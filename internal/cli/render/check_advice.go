@@ -13,13 +13,13 @@ import (
 
 // advice returns a line with the keys of the quick start that a block lacks, and that would help it. It leaves out a
 // key that might do harm there.
-func advice(cfg *config.Config, block config.VRRP, o simulate.Outcome) string {
+func advice(cfg *config.Config, block config.VRRP, o simulate.Outcome, mayLinger func() bool) string {
 	if cfg.FollowsLeader(block) {
 		return ""
 	}
 	trackers := cfg.Trackers(block)
 	var keys []string
-	if lingerHelps(cfg, block, trackers) {
+	if lingerHelps(cfg, block, trackers) && mayLinger() {
 		keys = append(keys, "linger (open connections may finish after a handover)")
 	}
 	if delayHelps(cfg, block, trackers, o) {

@@ -55,6 +55,11 @@ real = [{ address = '192.0.2.11' }]`
 // checkText returns what haldir check prints for a valid file.
 func checkText(t *testing.T, node, text string) string {
 	t.Helper()
+	return checkTextOn(t, node, text, true /* mayLinger */)
+}
+
+func checkTextOn(t *testing.T, node, text string, mayLinger bool) string {
+	t.Helper()
 	file := filepath.Join(t.TempDir(), "haldir.toml")
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
@@ -64,7 +69,16 @@ func checkText(t *testing.T, node, text string) string {
 		t.Fatal(err)
 	}
 	elections, _, _ := simulate.Check(cfg, desired.Routers)
-	return Check(cfg, elections, cfg.Services)
+	return Check(cfg, elections, cfg.Services, func() bool { return mayLinger })
+}
+
+func TestLingerIsRecommendedOnlyWhereItCanWork(t *testing.T) {
+	for _, mayLinger := range []bool{true, false} {
+		text := checkTextOn(t, "lvs1", edgeBlock+"track = [{ check = { port = 80 } }]", mayLinger)
+		if strings.Contains(text, "linger") != mayLinger {
+			t.Errorf("with mayLinger %v:\n%s", mayLinger, text)
+		}
+	}
 }
 
 func TestAdviceNamesOnlyKeysThatHelp(t *testing.T) {

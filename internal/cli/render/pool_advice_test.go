@@ -31,7 +31,7 @@ func TestCheckNamesTheKeysForWebServers(t *testing.T) {
 		cfg.Services[0].Pool.Drain = time.Minute
 		cfg.Services[0].Checks[0].Type = "http"
 		c.change(&cfg.Services[0])
-		text := Check(cfg, nil, nil)
+		text := Check(cfg, nil, nil, nil)
 		for _, key := range []string{"on_failure", "panic"} {
 			if strings.Contains(text, key+" = ") != strings.Contains(c.want, key) {
 				t.Errorf("%s: want the keys %q in:\n%s", name, c.want, text)

@@ -43,3 +43,10 @@ func LacksLinger(cfg *config.Config, try func() error) (errs, warnings config.Di
 	}
 	return config.Diagnostics{found}, nil
 }
+
+// MayLinger reports whether the result of relay.Try leaves it possible that this host can linger. Without privileges,
+// the trial shows nothing.
+func MayLinger(trial error) bool {
+	untried := errors.Is(trial, fs.ErrPermission) && !errors.Is(trial, relay.ErrForbidden)
+	return trial == nil || untried
+}

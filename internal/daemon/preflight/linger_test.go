@@ -32,3 +32,12 @@ func TestLingerNeedsTheKernelOnlyIfItIsSet(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyARefusalRulesOutLinger(t *testing.T) {
+	tests := map[error]bool{nil: true, fs.ErrPermission: true, relay.ErrForbidden: false, errors.New("no dup"): false}
+	for trial, want := range tests {
+		if got := MayLinger(trial); got != want {
+			t.Errorf("%v: got %v", trial, got)
+		}
+	}
+}
