@@ -88,7 +88,7 @@ var idleUnits = []string{
 // powerOn starts QEMU beside the switches, so that it ends with them. QEMU takes the place of the boot loader.
 func (g *guest) powerOn() {
 	parameters := "root=/dev/vda console=ttyS0 quiet net.ifnames=0 systemd.default_timeout_start_sec=300 " +
-		emulation.KernelParameters + " " + emulation.CoarseTimers
+		emulation.KernelParameters + " " + emulation.CoarseTimers + " " + emulation.NoMemoryCgroup
 	if khz, known := tsc.KHz(); known {
 		parameters += fmt.Sprint(" tsc_early_khz=", khz)
 	}

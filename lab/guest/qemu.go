@@ -49,6 +49,9 @@ func (o Options) qemuCommand(kernel Kernel) []string {
 	if o.CoarseTimers {
 		kernelParameters = append(kernelParameters, emulation.CoarseTimers)
 	}
+	if o.NoMemoryCgroup {
+		kernelParameters = append(kernelParameters, emulation.NoMemoryCgroup)
+	}
 	command := []string{
 		qemuProgram, "-nodefaults", "-no-user-config", "-display", "none", "-no-reboot",
 		"-machine", "q35", "-cpu", emulation.Processor,

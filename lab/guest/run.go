@@ -38,6 +38,8 @@ type Options struct {
 	// InstructionClock advances the guest's time by the instructions that it executes, and skips the time in which it is
 	// idle. Its programs then cannot notice that the host is slow, busy or paused. It needs CPUs to be 1.
 	InstructionClock bool
+	// NoMemoryCgroup saves the kernel from accounting for every page. systemd then can't notice OOM kills.
+	NoMemoryCgroup bool
 
 	// BootTimeout limits the boot, with its repetitions; default 100 seconds. The time before Begin does not count.
 	BootTimeout time.Duration

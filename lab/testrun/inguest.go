@@ -95,6 +95,7 @@ func (g inGuest) run(ctx context.Context, r *runner, tests []name) (*testjson.Ex
 		CPUs:             guestCPUs,
 		CoarseTimers:     true,
 		InstructionClock: true,
+		NoMemoryCgroup:   true,
 		Files:            files,
 		Env:              env,
 		Timeout:          packageTimeout,
