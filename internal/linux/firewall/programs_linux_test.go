@@ -222,3 +222,23 @@ func TestRemedyOpensOwnRules(t *testing.T) {
 		})
 	}
 }
+
+// An accept rule at the top of a ban list would override the bans.
+func TestClosingLeavesOutABanList(t *testing.T) {
+	testenv.Long(t)
+	testenv.Program(t, "firewall", "nft")
+	s := newSite(t)
+	s.run(`nft 'add table inet t
+		add chain inet t bans { type filter hook input priority -1; }
+		add rule inet t bans ip saddr 198.51.100.7 drop
+		add chain inet t input { type filter hook input priority 0; policy drop; }
+		add chain inet t forward { type filter hook forward priority 0; policy drop; }'`)
+	for want, path := range map[string]Path{"input": {Interface: "eth0"}, "forward": {Interface: "eth0", Forward: true}} {
+		var got []Blocker
+		var err error
+		s.Do(t, func() { got, err = Closing(t.Context(), path) })
+		if err != nil || len(got) != 1 || got[0].Name != want {
+			t.Errorf("%+v: got %+v, %v, want only the chain %s", path, got, err, want)
+		}
+	}
+}
