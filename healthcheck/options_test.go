@@ -1,6 +1,7 @@
 package healthcheck
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -117,6 +118,26 @@ func TestShortenMakesOnePrintableLine(t *testing.T) {
 	for _, tt := range tests {
 		if got := shorten(tt.in); got != tt.want {
 			t.Errorf("shorten(%q) = %q, want %q", tt.in, got, tt.want)
+		}
+	}
+}
+
+func TestTypesAreListedByWhatTheySend(t *testing.T) {
+	want := map[string][4]bool{ // marked, sourced, resetting, UDP
+		"http":  {true, true, true, false},
+		"udp":   {true, true, false, true},
+		"dns":   {true, true, true, true},
+		"agent": {false, true, true, false},
+		"ping":  {false, true, false, false},
+		"exec":  {},
+	}
+	for name, listed := range want {
+		var got [4]bool
+		for i, types := range [][]string{MarkedTypes(), SourcedTypes(), ResettingTypes(), UDPTypes()} {
+			got[i] = slices.Contains(types, name)
+		}
+		if got != listed {
+			t.Errorf("%s is marked, sourced, resetting, UDP: %v, want %v", name, got, listed)
 		}
 	}
 }

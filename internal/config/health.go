@@ -39,6 +39,18 @@ type Check struct {
 	Options     healthcheck.Options // of the type, with all defaults
 }
 
+// These lists come from the table of types in package healthcheck. Some are consulted for every real server.
+var serverTypes, tcpTypes, udpTypes = healthcheck.MarkedTypes(), healthcheck.ResettingTypes(), healthcheck.UDPTypes()
+
+// AsksServer reports whether the check talks to the service that clients use, unlike a ping or a script.
+func (c Check) AsksServer() bool { return slices.Contains(serverTypes, c.Type) }
+
+// UsesTCP reports whether a check of this type can open a TCP connection.
+func (c Check) UsesTCP() bool { return slices.Contains(tcpTypes, c.Type) }
+
+// UsesUDP reports whether this type checks a UDP server. That includes a DNS check with tcp = true.
+func (c Check) UsesUDP() bool { return slices.Contains(udpTypes, c.Type) }
+
 // String describes c on one line, without secrets.
 func (c Check) String() string { return c.text(c.Options.Shown(c.Type)) }
 

@@ -110,6 +110,9 @@ func (t Tracker) Factor() track.Factor {
 	}
 }
 
+// ChangesPriority reports whether the tracker changes the priority, rather than deciding eligibility.
+func (t Tracker) ChangesPriority() bool { return t.Weight != 0 || t.Kind == TrackNumber }
+
 // OfServer reports whether the tracker watches a server on this host. While such a tracker is down, clients are not
 // served. A check of another host shows only that the network works, and a script may test anything.
 func (t Tracker) OfServer() bool {

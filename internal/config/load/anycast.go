@@ -40,8 +40,7 @@ func (l *loader) decodeAnycast(t *table) *anycastBlock {
 
 	b.track = l.decodeTrack(t)
 	for _, tracker := range b.track {
-		changesPriority := tracker.Weight != 0 || tracker.Kind == config.TrackNumber
-		if changesPriority || tracker.Leader {
+		if tracker.ChangesPriority() || tracker.Leader {
 			t.found.add(tracker.head, problem{
 				message: "anycast has no election and no priority",
 				legal:   "a tracker without weight, number and leader",

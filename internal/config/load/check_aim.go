@@ -86,7 +86,7 @@ func whyCheckFails(c config.Check, port uint16, protocol string) problem {
 			message: "servers do not use TLS at port 80, but this check expects it",
 			legal:   `type = "http", or another port`,
 		}
-	case onlyUDP && slices.Contains(healthcheck.ResettingTypes(), c.Type):
+	case onlyUDP && c.UsesTCP():
 		return problem{
 			message: fmt.Sprintf("servers answer only by UDP at port %d, but this check uses TCP", port),
 			legal:   `type = "udp", "ping" or "exec", or another port`,

@@ -12,10 +12,7 @@ import (
 
 // ineffectiveWeights returns warnings about the tracker weights of v that can never have an effect.
 func ineffectiveWeights(c *config.Config, v config.VRRP) (out []string) {
-	changesPriority := func(t config.Tracker) bool {
-		return t.Weight != 0 || t.Kind == config.TrackNumber
-	}
-	if !slices.ContainsFunc(c.Trackers(v), changesPriority) {
+	if !slices.ContainsFunc(c.Trackers(v), config.Tracker.ChangesPriority) {
 		return nil
 	}
 	if !v.Preempt {
