@@ -84,7 +84,7 @@ func Examine(in Input) []Finding {
 	e.segment()
 	machine.time()
 	machine.managers()
-	machine.rivals()
+	machine.otherManagers()
 	tunnelRules{e}.tunnels()
 	continuityRules{e}.continuity()
 	e.peers()

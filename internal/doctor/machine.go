@@ -92,16 +92,16 @@ func (e machineRules) managers() {
 	}
 }
 
-// rivals looks for other programs that manage virtual addresses or the IPVS table.
-func (e machineRules) rivals() {
-	if len(e.blocks()) == 0 || len(e.Host.Rivals) == 0 {
+// otherManagers looks for other programs that manage virtual addresses or the IPVS table.
+func (e machineRules) otherManagers() {
+	if len(e.blocks()) == 0 || len(e.Host.OtherManagers) == 0 {
 		return
 	}
-	names := strings.Join(e.Host.Rivals, ", ")
+	names := strings.Join(e.Host.OtherManagers, ", ")
 	title := fmt.Sprintf("%s also runs on this director", names)
 	evidence := "running in this network namespace: " + names
 	remedy := fmt.Sprintf("remove the addresses and services of %[1]s from haldir's configuration; "+
-		"or, when it no longer serves clients here: systemctl disable --now %[1]s", e.Host.Rivals[0])
+		"or, when it no longer serves clients here: systemctl disable --now %[1]s", e.Host.OtherManagers[0])
 	if e.beforeSwitch() {
 		remedy = replaceKeepalived
 	}
@@ -110,7 +110,7 @@ func (e machineRules) rivals() {
 
 // beforeSwitch reports whether keepalived still does the work of haldir on this host.
 func (e *examination) beforeSwitch() bool {
-	return e.Status == nil && slices.Contains(e.Host.Rivals, "keepalived")
+	return e.Status == nil && slices.Contains(e.Host.OtherManagers, "keepalived")
 }
 
 // replaceKeepalived is the remedy before the switch.

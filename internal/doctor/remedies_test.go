@@ -13,7 +13,7 @@ func TestRemedyFitsTheSituation(t *testing.T) {
 	hearsMaster := func(in *Input) { in.Segment = heard(peerAdvert()) }
 	keepalivedMaster := func(in *Input) {
 		in.Status = nil
-		in.Host.Rivals = []string{"keepalived"}
+		in.Host.OtherManagers = []string{"keepalived"}
 		in.Host.Addresses[1].Proto = 0
 	}
 	tests := map[string]struct {

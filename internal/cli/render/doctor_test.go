@@ -134,8 +134,8 @@ func sickDirector(t *testing.T) doctor.Input {
 				{Dest: ipvsctl.Dest{Key: ipvsctl.DestKey{Address: real, Port: 8080}, Forward: ipvsctl.DR}},
 			},
 		}},
-		Managers: facts.Managers{Networkd: []string{"eth0"}},
-		Rivals:   []string{"keepalived"},
+		Managers:      facts.Managers{Networkd: []string{"eth0"}},
+		OtherManagers: []string{"keepalived"},
 	})
 	in.Status = &api.Status{
 		At:     now,

@@ -32,7 +32,7 @@ func place(h *facts.Host, role, text, ifname string) (placed, error) {
 	subject := role + " " + addr.String()
 	if own := h.Has(addr); len(own) > 0 {
 		advice := "choose an address that no host uses"
-		if slices.Contains(h.Rivals, "keepalived") {
+		if slices.Contains(h.OtherManagers, "keepalived") {
 			advice += "; or, " + importAdvice
 		}
 		return placed{}, fmt.Errorf("%s already belongs to this host, on %s: %s", subject, own[0].Interface, advice)

@@ -193,7 +193,7 @@ func TestRefusals(t *testing.T) {
 
 func TestKeepalivedMasterIsPointedToTheImport(t *testing.T) {
 	h := testHost()
-	h.Rivals = []string{"keepalived"}
+	h.OtherManagers = []string{"keepalived"}
 	_, err := Choose(request("192.0.2.2 web2"), h)
 	if err == nil || !strings.Contains(err.Error(), "haldir import keepalived") {
 		t.Errorf("got %v", err)

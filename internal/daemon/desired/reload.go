@@ -21,10 +21,10 @@ import (
 // far as this node knows. Behind lists the directors in Able that do not yet run this node's new configuration.
 type Others struct {
 	Able, Behind []string
-	// Rivals lists the directors in Behind that would certainly be master at the same time as this node if the nodes
-	// ignored each other's adverts. If this node is master, these are the backups. Otherwise it is the master.
-	Rivals []string
-	Master bool // this node is master
+	// WouldSplit lists the directors in Behind that would certainly be master at the same time as this node if the
+	// nodes ignored each other's adverts. If this node is master, these are the backups. Otherwise it is the master.
+	WouldSplit []string
+	Master     bool // this node is master
 	// Worse says, by node, what clients would lose if that node took over from the master.
 	Worse map[string]string
 	// HealthyMaster is true if the master reports its state, and no fault. Only then does a worse node wait.
@@ -182,19 +182,19 @@ func Splits(old, next *config.Config, others map[string]Others) (wrong config.Di
 	for _, mismatch := range AdvertMismatches(old, next) {
 		o := others[mismatch.Block]
 		begunElsewhere := len(o.Behind) < len(o.Able) // then the other nodes have to follow
-		if mismatch.priority == 0 || len(o.Rivals) == 0 || begunElsewhere {
+		if mismatch.priority == 0 || len(o.WouldSplit) == 0 || begunElsewhere {
 			continue
 		}
-		rivals := strings.Join(o.Rivals, " and ")
-		backup, master := rivals, next.Node
+		named := strings.Join(o.WouldSplit, " and ")
+		backup, master := named, next.Node
 		if !o.Master {
-			backup, master = next.Node, rivals
+			backup, master = next.Node, named
 		}
 		inMaintenance := fmt.Sprintf("on %s, run haldir maintenance on; run haldir reload on %s, then on %[1]s; "+
 			"on %[1]s, run haldir maintenance off", backup, master)
 		remedy := cmp.Or(mismatch.Steps, inMaintenance)
 		text := fmt.Sprintf("%s and %s would both be master until both have the new %s%s",
-			next.Node, rivals, mismatch.key, phrase.Remedy(remedy))
+			next.Node, named, mismatch.key, phrase.Remedy(remedy))
 		wrong = append(wrong, next.AboutVRRP(mismatch.Block, text, ""))
 	}
 	return wrong

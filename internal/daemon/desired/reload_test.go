@@ -353,10 +353,10 @@ func TestReloadThatCausesTwoMastersIsRefused(t *testing.T) {
 		others Others
 		backup string // the node that the remedy puts into maintenance; empty if the reload is allowed
 	}{
-		"on the master":          {Others{Able: lvs2, Behind: lvs2, Rivals: lvs2, Master: true}, "lvs2"},
-		"on the backup":          {Others{Able: lvs2, Behind: lvs2, Rivals: lvs2}, "lvs1"},
-		"without a rival":        {Others{Able: lvs2, Behind: lvs2}, ""},
-		"a third node has begun": {Others{Able: []string{"lvs2", "lvs3"}, Behind: lvs2, Rivals: lvs2}, ""},
+		"on the master":          {Others{Able: lvs2, Behind: lvs2, WouldSplit: lvs2, Master: true}, "lvs2"},
+		"on the backup":          {Others{Able: lvs2, Behind: lvs2, WouldSplit: lvs2}, "lvs1"},
+		"no node would split":    {Others{Able: lvs2, Behind: lvs2}, ""},
+		"a third node has begun": {Others{Able: []string{"lvs2", "lvs3"}, Behind: lvs2, WouldSplit: lvs2}, ""},
 	} {
 		next := configtest.Pair("lvs1")
 		next.VRRP[0].RouterID++

@@ -127,7 +127,7 @@ func (s Segment) warnings() config.Diagnostics {
 // with different addresses.
 func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagnostics) {
 	for _, v := range cfg.VRRP {
-		rival, used := slicesx.Find(heard, func(a facts.Advert) bool { return isRival(v, a) })
+		advert, used := slicesx.Find(heard, func(a facts.Advert) bool { return sharesRouterID(v, a) })
 		if !v.RunsHere() || !used {
 			continue
 		}
@@ -135,7 +135,7 @@ func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagn
 			File:    cfg.Files[0],
 			Path:    fmt.Sprintf("vrrp %q router_id", v.Name),
 			Value:   strconv.Itoa(int(v.RouterID)),
-			Message: fmt.Sprintf("%s uses the same number for other addresses", rival.Source),
+			Message: fmt.Sprintf("%s uses the same number for other addresses", advert.Source),
 		}
 		if id, free := freeRouterID(cfg.VRRP, v.VIPs()[0], heard); free {
 			warning.Suggestion = fmt.Sprintf("router_id = %d", id)
@@ -145,8 +145,8 @@ func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagn
 	return found
 }
 
-// isRival reports whether an advert is from an unrelated virtual router with the router_id of v.
-func isRival(v config.VRRP, a facts.Advert) bool {
+// sharesRouterID reports whether an advert is from an unrelated virtual router with the router_id of v.
+func sharesRouterID(v config.VRRP, a facts.Advert) bool {
 	sameID := a.Interface == v.Interface && a.VRID == v.RouterID
 	if !sameID || slices.Contains(v.Peers, a.Source) {
 		return false

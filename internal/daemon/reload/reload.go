@@ -300,7 +300,7 @@ func summary(changes []string) string {
 
 // othersOf returns, by virtual router, the other directors that can be master (Able), and those of them that run a
 // configuration with a different digest (Behind). A director that was never heard is in both lists, because it might be
-// running. It is not listed in Rivals.
+// running. It is not listed in WouldSplit.
 func othersOf(known eligibility.Inputs, digest string) map[string]desired.Others {
 	facts := known.Facts()
 	hasDigest := make(map[string]bool) // by node
@@ -331,7 +331,7 @@ func othersOf(known eligibility.Inputs, digest string) map[string]desired.Others
 			isOurBackup := here.Master && member.CanTakeOver && !member.Master
 			isOurMaster := member.Master && here.CanTakeOver && !here.Master
 			if isOurBackup || isOurMaster {
-				others.Rivals = append(others.Rivals, member.Node)
+				others.WouldSplit = append(others.WouldSplit, member.Node)
 			}
 		}
 		othersUnknown := r.Unnamed && len(r.Members) < 2

@@ -40,9 +40,9 @@ type Host struct {
 	Buckets uint32
 	// SyncDaemons are the kernel's daemons that synchronise connections; nil if unknown.
 	SyncDaemons []ipvsctl.SyncDaemon
-	// Rivals are the names of other programs in this network namespace that manage virtual
+	// OtherManagers are the names of other programs in this network namespace that manage virtual
 	// addresses or the IPVS table, sorted.
-	Rivals []string
+	OtherManagers []string
 	// Kernel is the release of the kernel, such as "6.1.0-18-amd64".
 	Kernel   string
 	Managers Managers

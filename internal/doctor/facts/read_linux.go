@@ -57,7 +57,7 @@ func Read(ctx context.Context, want Wants) *Host {
 		return err
 	})
 	h.try("the running programs", func() (err error) {
-		h.Rivals, err = readRivals()
+		h.OtherManagers, err = readOtherManagers()
 		return err
 	})
 	h.try("the limits of TCP segments", func() (err error) {

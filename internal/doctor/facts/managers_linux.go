@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// rivals are other programs that manage virtual addresses or the IPVS table.
-var rivals = []string{"keepalived", "ldirectord", "ucarp", "vrrpd", "uvrrpd", "seesaw_engine", "seesaw_ncc"}
+// otherManagers are other programs that manage virtual addresses or the IPVS table.
+var otherManagers = []string{"keepalived", "ldirectord", "ucarp", "vrrpd", "uvrrpd", "seesaw_engine", "seesaw_ncc"}
 
-// readRivals returns the rivals that run in the network namespace of this thread. It ignores
+// readOtherManagers returns the other managers that run in the network namespace of this thread. It ignores
 // unreadable processes, because processes can end at any time.
-func readRivals() ([]string, error) {
+func readOtherManagers() ([]string, error) {
 	own, err := os.Readlink("/proc/thread-self/ns/net")
 	if err != nil {
 		return nil, fmt.Errorf("reading this network namespace: %w", err)
@@ -26,7 +26,7 @@ func readRivals() ([]string, error) {
 			continue
 		}
 		program := strings.TrimSpace(string(comm))
-		if !slices.Contains(rivals, program) || slices.Contains(found, program) {
+		if !slices.Contains(otherManagers, program) || slices.Contains(found, program) {
 			continue
 		}
 		nsPath := filepath.Join(filepath.Dir(name), "ns", "net")
