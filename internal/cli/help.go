@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -21,11 +22,29 @@ func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
 	}
 }
 
-// printHelp prints the description and the usage of a command.
+// printHelp prints the opening paragraph of a command's description, its examples, the rest of the description, and its
+// usage. Examples are never wrapped, so that they can be pasted.
 func printHelp(cmd *cobra.Command, _ []string) {
 	w := cmd.OutOrStdout()
 	width := cmp.Or(terminalWidth(w), helpWidth)
 	about := render.Paragraphs(cmp.Or(cmd.Long, cmd.Short), min(width, helpWidth))
-	usage := render.Fit(cmd.UsageString(), width)
-	_, _ = io.WriteString(w, about+"\n\n"+usage)
+	opening, details, _ := strings.Cut(render.Fit(about, width), "\n\n")
+
+	sections := []string{opening}
+	if cmd.HasExample() {
+		sections = append(sections, "Examples:\n"+cmd.Example)
+	}
+	if details != "" {
+		sections = append(sections, details)
+	}
+	sections = append(sections, render.Fit(usageWithoutExamples(cmd), width))
+	_, _ = io.WriteString(w, strings.Join(sections, "\n\n"))
+}
+
+// usageWithoutExamples returns cobra's list of usage lines, subcommands and flags.
+func usageWithoutExamples(cmd *cobra.Command) string {
+	examples := cmd.Example
+	defer func() { cmd.Example = examples }()
+	cmd.Example = ""
+	return cmd.UsageString()
 }

@@ -33,6 +33,23 @@ func TestHelpGroupsTheCommands(t *testing.T) {
 	}
 }
 
+func TestExamplesFollowTheOpeningParagraph(t *testing.T) {
+	example := "  tool" + strings.Repeat(" argument", 10) // too long for one line
+	cmd := &cobra.Command{
+		Use:     "tool",
+		Long:    "Do the\nwork.\n\nSome details.",
+		Example: example,
+		Run:     func(*cobra.Command, []string) {},
+	}
+	var got strings.Builder
+	cmd.SetOut(&got)
+	printHelp(cmd, nil)
+	want := "Do the work.\n\nExamples:\n" + example + "\n\nSome details.\n\nUsage:\n  tool\n"
+	if got.String() != want {
+		t.Errorf("the help is\n%s\nwant\n%s", &got, want)
+	}
+}
+
 func TestHelpFitsEightyColumns(t *testing.T) {
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {
