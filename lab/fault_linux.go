@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"syscall"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/util/nldump"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
+	"github.com/haldir-lb/haldir/lab/internal/freeze"
 )
 
 var everyRole = []supervisor.Role{supervisor.Supervisor, supervisor.Director, supervisor.Speaker, supervisor.Checker}
@@ -49,17 +51,14 @@ func (n *Node) freeze(ctx context.Context, length time.Duration) error {
 	return errors.Join(n.beginFreeze(), syncx.Sleep(ctx, length), n.endFreeze())
 }
 
-func (n *Node) beginFreeze() error { return errors.Join(n.Silence(), n.signalDaemon(syscall.SIGSTOP)) }
+func (n *Node) beginFreeze() error { return n.withDaemon(freeze.Begin) }
 
-func (n *Node) endFreeze() error { return errors.Join(n.Restore(), n.signalDaemon(syscall.SIGCONT)) }
+func (n *Node) endFreeze() error { return n.withDaemon(freeze.End) }
 
-// signalDaemon sends a signal to all processes of haldir.
-func (n *Node) signalDaemon(sig syscall.Signal) error {
+// withDaemon passes the node and all processes of haldir to a step of a freeze.
+func (n *Node) withDaemon(step func(freeze.Port, []int) error) error {
 	processes, err := n.Processes()
-	for _, pid := range processes {
-		err = errors.Join(err, syscall.Kill(pid, sig))
-	}
-	return err
+	return errors.Join(err, step(n, slices.Collect(maps.Values(processes))))
 }
 
 // Crash simulates the crash of the machine: it kills all processes and cuts the cable. The kernel keeps

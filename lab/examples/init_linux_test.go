@@ -66,7 +66,7 @@ func (c echoClient) open() net.Conn {
 		var err error
 		if conn, err = c.connect(); err == nil {
 			c.site.Cleanup(func() { _ = conn.Close() })
-			err = echo(conn)
+			err = testenv.Echo(conn, 1, echoTimeout)
 		}
 		if err != nil {
 			return err.Error(), false
@@ -81,7 +81,7 @@ func (c echoClient) open() net.Conn {
 func (s *site) handOverAndCrash(client echoClient, beforeCrash func(net.Conn)) net.Conn {
 	first := client.open()
 	s.hosts["web1"].run("haldir failover")
-	if err := echo(first); err != nil {
+	if err := testenv.Echo(first, 1, echoTimeout); err != nil {
 		s.Fatalf("after the handover: %v", err)
 	}
 	second := client.open()
@@ -112,7 +112,7 @@ func TestInitMakesAProxyPair(t *testing.T) {
 			s := newSite(t)
 			for name, address := range map[string]string{"web1": "192.0.2.2/24", "web2": "192.0.2.3/24"} {
 				h := s.server(name).plug("ens18", "lan", address)
-				go serveEcho(h.Listen("127.0.0.1:7"))
+				go testenv.ServeEcho(h.Listen("127.0.0.1:7"))
 				h.Write("/etc/haproxy/haproxy.cfg", echoProxy, 0o644)
 				h.run("systemctl start haproxy")
 				h.await("ss -Hltn sport 80", "LISTEN")
@@ -130,7 +130,7 @@ func TestInitMakesAProxyPair(t *testing.T) {
 
 func TestInitMakesADRPair(t *testing.T) {
 	s, client := newInitSite(t)
-	go serveEcho(s.realServer("lan", "192.0.2.11").Listen(":80"))
+	go testenv.ServeEcho(s.realServer("lan", "192.0.2.11").Listen(":80"))
 	s.followInit("192.0.2.100 web2 --port 80 --real 192.0.2.11", "192.0.2.11")
 	s.expectLVSConnectionsSurvive(client)
 }
@@ -139,7 +139,7 @@ func TestInitMakesANATPair(t *testing.T) {
 	s, client := newInitSite(t)
 	s.hosts["web1"].plug("eth1", "inner", "10.1.0.2/24")
 	s.hosts["web2"].plug("eth1", "inner", "10.1.0.3/24")
-	go serveEcho(s.realServer("inner", "10.1.0.11").Listen(":8080"))
+	go testenv.ServeEcho(s.realServer("inner", "10.1.0.11").Listen(":8080"))
 	for _, name := range []string{"web1", "web2"} {
 		s.hosts[name].run(`nft 'add table inet filter
 			add chain inet filter input { type filter hook input priority 0; policy drop; }
@@ -169,12 +169,12 @@ func (s *site) realServer(lan, address string) host {
 func (s *site) expectLVSConnectionsSurvive(client echoClient) {
 	awaitSync := func(conn net.Conn) {
 		s.Await("web1 to learn the connection", func() (string, bool) {
-			testenv.Must(s, echo(conn))
+			testenv.Must(s, testenv.Echo(conn, 1, echoTimeout))
 			table := s.hosts["web1"].run("ipvsadm -Lnc")
 			return table, regexp.MustCompile(`ESTABLISHED +` + conn.LocalAddr().String()).MatchString(table)
 		})
 	}
-	if err := echo(s.handOverAndCrash(client, awaitSync)); err != nil {
+	if err := testenv.Echo(s.handOverAndCrash(client, awaitSync), 1, echoTimeout); err != nil {
 		s.Errorf("after the crash: %v", err)
 	}
 }

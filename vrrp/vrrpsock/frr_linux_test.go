@@ -1,18 +1,13 @@
 package vrrpsock_test
 
 import (
-	"bytes"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"os/user"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -37,17 +32,8 @@ func needFRR(tb testing.TB) {
 // frr is a running vrrpd, with the zebra daemon that reports the interfaces to it.
 type frr struct {
 	*host
-	dir     string
-	mu      sync.Mutex // guards log
-	log     bytes.Buffer
-	daemons []*exec.Cmd // vrrpd is the last
-	ended   []chan struct{}
-}
-
-func (f *frr) Write(b []byte) (int, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.log.Write(b)
+	dir   string
+	vrrpd *testenv.Process
 }
 
 // startFRR starts the daemons as the peer of a router with the configuration cfg.
@@ -78,17 +64,7 @@ func (h *host) startFRR(cfg vrrp.RouterConfig, priority uint8) *frr {
 	for _, a := range cfg.Addresses {
 		line("%s %v", keyword, a)
 	}
-	f.start("vrrpd", text)
-	h.Cleanup(func() {
-		for i := range slices.Backward(f.daemons) { // vrrpd ends first, because it depends on zebra
-			f.signal(i, syscall.SIGKILL)
-		}
-		if h.Failed() {
-			f.mu.Lock()
-			defer f.mu.Unlock()
-			h.Logf("the log of zebra and vrrpd:\n%s", f.log.String())
-		}
-	})
+	f.vrrpd = f.start("vrrpd", text) // it is killed before zebra, on which it depends
 	return f
 }
 
@@ -137,13 +113,14 @@ func (f *frr) addMacvlan(cfg vrrp.RouterConfig) {
 	})
 }
 
-func (f *frr) start(name, conf string) {
+func (f *frr) start(name, conf string) *testenv.Process {
 	f.Helper()
 	path := filepath.Join(f.dir, name+".conf")
 	if err := os.WriteFile(path, []byte(conf), 0o644); err != nil {
 		f.Fatal(err)
 	}
-	cmd := exec.Command(filepath.Join(frrPath, name),
+	inside := func(start func()) { f.ns.Do(f.TB, start) }
+	return testenv.StartProcess(f.TB, inside, "", filepath.Join(frrPath, name),
 		"-f", path,
 		"-P", "0",
 		"-i", filepath.Join(f.dir, name+".pid"),
@@ -151,35 +128,6 @@ func (f *frr) start(name, conf string) {
 		"--vty_socket", f.dir,
 		"--log", "stdout",
 	)
-	cmd.Stdout, cmd.Stderr = f, f
-	var err error
-	f.ns.Do(f.TB, func() { err = cmd.Start() })
-	if err != nil {
-		f.Fatal(err)
-	}
-	ended := make(chan struct{})
-	go func() {
-		_ = cmd.Wait() // it ends by a signal
-		close(ended)
-	}()
-	f.daemons = append(f.daemons, cmd)
-	f.ended = append(f.ended, ended)
-}
-
-func (f *frr) signal(i int, signal syscall.Signal) {
-	f.Helper()
-	_ = f.daemons[i].Process.Signal(signal) // it may have ended
-	select {
-	case <-f.ended[i]:
-	case <-time.After(testenv.Patience):
-		f.Error("a daemon of FRR does not end")
-	}
-}
-
-// kill ends vrrpd without a last advert.
-func (f *frr) kill() {
-	vrrpd := len(f.daemons) - 1
-	f.signal(vrrpd, syscall.SIGKILL)
 }
 
 func frrModes() []mode {
@@ -217,7 +165,7 @@ func TestInteroperabilityFRRAsMaster(t *testing.T) {
 			if m.alpha.Is4() && got.Master != m.alpha {
 				t.Errorf("master = %v, want %v", got.Master, m.alpha)
 			}
-			f.kill()
+			f.vrrpd.Kill() // so it sends no last advert
 			d.await(vrrp.Master, vrrp.ReasonMasterDown)
 		})
 	}
