@@ -43,6 +43,8 @@ func writeManual(folder, reference, readme string) error {
 		return err
 	}
 
+	keepLayout(root)
+
 	writePage := func(name string, page []byte) error {
 		return os.WriteFile(filepath.Join(folder, name), page, 0o644)
 	}
@@ -56,6 +58,20 @@ func writeManual(folder, reference, readme string) error {
 		root.GenZshCompletionFile(filepath.Join(folder, "_haldir")),
 		root.GenFishCompletionFile(filepath.Join(folder, "haldir.fish"), withDescriptions),
 	)
+}
+
+// indentedLines matches a list in a command's help, such as its exit statuses.
+var indentedLines = regexp.MustCompile(`(?m)(?:^  .*\n?)+`)
+
+// keepLayout turns the lists in the help of a command and its subcommands into code blocks. Cobra reads the help as
+// Markdown, which would run their lines together.
+func keepLayout(cmd *cobra.Command) {
+	cmd.Long = indentedLines.ReplaceAllStringFunc(cmd.Long, func(lines string) string {
+		return "\n```\n" + strings.TrimSuffix(lines, "\n") + "\n```\n"
+	})
+	for _, subcommand := range cmd.Commands() {
+		keepLayout(subcommand)
+	}
 }
 
 // Links to other pages of the documentation. pathLink matches links whose text is the path itself.
