@@ -37,6 +37,11 @@ func TestManualPageOfKeysFitsATerminal(t *testing.T) {
 	if strings.Contains(string(first), "apt install") {
 		t.Error("haldir(8) explains the installation to somebody who has installed it")
 	}
+	failover, err := os.ReadFile(filepath.Join(folder, "haldir-failover.8"))
+	testenv.Must(t, err)
+	if !strings.Contains(string(failover), ".EX\n  0  ") {
+		t.Errorf("haldir-failover(8) doesn't keep the exit statuses on separate lines:\n%s", failover)
+	}
 	var warnings strings.Builder
 	man := exec.Command(program, "--warnings", "--local-file", filepath.Join(folder, "haldir.toml.5"))
 	man.Env = append(os.Environ(), "MANWIDTH=80", "LC_ALL=C.UTF-8")

@@ -33,24 +33,28 @@ func newARP(out output) *cobra.Command {
 	c := &arpCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "arp ADDRESS",
-		Short: "Find the hosts on this network that have the given address",
-		Long: `Send ARP probes for an address, or neighbour solicitations for IPv6, and print every
-host that answers. Hosts in the configuration are shown with their names. The
-probes do not change the MAC address that other hosts use for this address. With
---own-address, the probes come from an address of this host, and the hosts that
-receive them learn the MAC address of this host.
+		Short: "Find out which hosts answer for an IP address",
+		Long: `Find out which hosts on the local network answer for an IP address, using ARP probes or IPv6
+neighbor solicitations. Hosts that are in the config are shown by name.
 
-Exit status 0: one host has the address. 1: none has it, or more than one.`,
-		Example: "  haldir arp 192.0.2.100\n  haldir arp 2001:db8::100 -i eth0\n  haldir arp 192.0.2.100 --watch",
-		RunE:    func(cmd *cobra.Command, args []string) error { return c.run(cmd, args[0]) },
+The probes don't affect which MAC address other hosts use for the address. If a host ignores
+them, try --own-address, but note that hosts receiving those probes do learn this host's MAC
+address.
+
+Exit status:
+  0  exactly one host has the address
+  1  no host has it, or several do`,
+		Example: `  haldir arp 192.0.2.100
+  haldir arp 2001:db8::100 -i eth0
+  haldir arp 192.0.2.100 --watch  # watch a VIP move`,
+		RunE: func(cmd *cobra.Command, args []string) error { return c.run(cmd, args[0]) },
 	}
 	cmd.Flags().StringVarP(&c.ifname, "interface", "i", "",
-		"interface to probe (default: the one with the route to the address)")
-	cmd.Flags().BoolVarP(&c.watch, "watch", "w", false, "keep probing and print changes until interrupted")
-	cmd.Flags().BoolVar(&c.own, "own-address", false,
-		"use an address of this host as source, for hosts that ignore probes without one")
-	cmd.Flags().IntVar(&c.count, "count", 3, "number of probes, spread over the timeout: 1 to 100")
-	cmd.Flags().DurationVar(&c.wait, "timeout", time.Second, "how long to wait for answers: 10ms to 1m")
+		"`NAME` of the interface to probe on (default: the one that leads to the address)")
+	cmd.Flags().BoolVarP(&c.watch, "watch", "w", false, "keep probing and print changes until Ctrl-C")
+	cmd.Flags().BoolVar(&c.own, "own-address", false, "send the probes from one of this host's addresses")
+	cmd.Flags().IntVar(&c.count, "count", 3, "number of probes to spread over the timeout, 1 to 100")
+	cmd.Flags().DurationVar(&c.wait, "timeout", time.Second, "how long to wait for answers, 10ms to 1m")
 	return withFlags(cmd, c.addConfig, c.addSocket, c.addJSON)
 }
 

@@ -30,11 +30,13 @@ func newConnections(out output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "connections",
 		Short: "List the kernel's IPVS connections",
-		Long: `List the kernel's IPVS connection table in this network namespace: connections, and
-the templates by which persistence keeps clients on a server. The table changes
-while the kernel lists it, so an entry may be missing or appear twice. Only --service
-with a name needs the running daemon.`,
-		Example: "  haldir connections --service web\n  haldir connections --real 192.0.2.11 --client 198.51.100.0/24 --json",
+		Long: `List the kernel's IPVS connections in this network namespace, like ipvsadm -Lnc. The list
+includes templates, which pin a persistent client to its real server.
+
+The table keeps changing while it's being read, so an entry may be missed or listed twice.
+The daemon only needs to be running if you pick a service by name.`,
+		Example: `  haldir connections --service web
+  haldir connections --real 192.0.2.11 --client 198.51.100.0/24 --json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var f connectionFilter
 			if err := f.parse(c.real, c.source); err != nil {
@@ -46,11 +48,9 @@ with a name needs the running daemon.`,
 			return printConnections(cmd.Context(), c.stdout, ipvsnl.Connections, f, c.json)
 		},
 	}
-	cmd.Flags().StringVar(&c.service, "service", "",
-		"show only this service: its name, or an address and port such as 192.0.2.100:80")
-	cmd.Flags().StringVar(&c.real, "real", "", "show only this real server: an address with or without port")
-	cmd.Flags().StringVar(&c.source, "client", "",
-		"show only this client: an address, or a network such as 198.51.100.0/24")
+	cmd.Flags().StringVar(&c.service, "service", "", "show only this `SERVICE`, given by name or as IP:PORT")
+	cmd.Flags().StringVar(&c.real, "real", "", "show only the real server at `IP[:PORT]`")
+	cmd.Flags().StringVar(&c.source, "client", "", "show only clients from this `IP` address or network")
 	return withFlags(cmd, c.addSocket, c.addJSON)
 }
 

@@ -70,18 +70,18 @@ func newRun(out output) *cobra.Command {
 	var debug bool
 	cmd := &cobra.Command{
 		Use:   "run",
-		Short: "Run the daemon: VRRP, addresses, IPVS, health checks, API",
-		Long: `Run the daemon in the foreground: VRRP, addresses, IPVS, health checks, API.
+		Short: "Run the daemon in the foreground",
+		Long: `Run the daemon in the foreground. It speaks VRRP, manages the VIPs and the IPVS table, runs
+the health checks and serves the API. Normally, haldir.service runs this for you.
 
-On SIGTERM it hands over first, then undoes its changes to the host and exits.
-On SIGHUP it reads the configuration again. If the configuration is invalid, or
-the host lacks something that it needs, the command exits with status 2 and
-changes nothing.
+SIGHUP reloads the config. SIGTERM makes haldir hand over, undo its changes to the host and
+exit. If the config is invalid at startup, or the host lacks something that it needs, haldir
+exits with status 2 without changing anything.
 
-The log goes to the standard error. Failures are warnings, outages are errors,
-and planned steps are information. --debug, or HALDIR_DEBUG=1 in the environment,
-adds details such as each VRRP transition and each change of a priority.`,
-		Example: "  haldir run\n  haldir run -c /etc/haldir/haldir.toml --node lvs2",
+The log goes to standard error. Outages are logged as errors, failures as warnings, and
+planned changes as info.`,
+		Example: `  haldir run
+  haldir run -c /etc/haldir/haldir.toml --node lvs2`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if debug {
 				daemon.EnableDebug()
@@ -89,7 +89,8 @@ adds details such as each VRRP transition and each change of a priority.`,
 			return c.withLog("supervisor", func() error { return c.run(cmd.Context(), uptime) })
 		},
 	}
-	cmd.Flags().BoolVar(&debug, "debug", false, "add debug messages to the log")
+	cmd.Flags().BoolVar(&debug, "debug", false,
+		"also log details, such as every VRRP transition and priority change (or set HALDIR_DEBUG=1)")
 	cmd.Flags().DurationVar(&uptime, "uptime", supervisor.Uptime(), "time since this host booted")
 	_ = cmd.Flags().MarkHidden("uptime") // the flag exists
 	return withFlags(cmd, c.addConfig, c.addRunDir, c.addStateDir)
@@ -113,14 +114,16 @@ func newCleanup(out output) *cobra.Command {
 	c := &daemonCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "cleanup",
-		Short: "Resign and remove the addresses after a crash",
-		Long: `Clean up after all processes of this node have died. The virtual routers resign, and
-units that run only on the master are stopped. Once the successor is heard, the virtual
-addresses are removed and the kernel parameters restored. IPVS entries stay, and the
-next start adopts them. The systemd unit runs this command. It does nothing while haldir
-runs. If only the supervisor has died, the command waits until the other processes have
-handed over.`,
-		Example: "  haldir cleanup",
+		Short: "Release the VIPs after the daemon has crashed",
+		Long: `Release this node's VIPs after all of haldir's processes have died. The systemd unit does
+this for you, and it does nothing while haldir is running.
+
+It resigns as master and stops any units that should only run on the master. Once it hears
+the new master, it removes the VIPs and restores the kernel parameters. IPVS entries stay in
+place for the next start to adopt.
+
+If only the supervisor has died, it waits for the other processes to hand over.`,
+		Example: `  haldir cleanup`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := privilege.Check(); err != nil {
 				return usage(err)

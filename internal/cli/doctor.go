@@ -27,23 +27,26 @@ func newDoctor(out output) *cobra.Command {
 	c := &doctorCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Find mistakes in this host's network setup, with remedies",
-		Long: `Find mistakes in the network setup of a node or a real server. The command
-reads the kernel, the configuration and the status of the daemon, if it runs. It tests
-the firewall with packets that do not leave this host. It changes no settings, and
-lists what it could not read. It needs root.
+		Short: "Find mistakes in this host's network setup",
+		Long: `Find mistakes in the network setup of a node or real server, and show how to fix them. It
+needs root, but doesn't change any settings or need a running daemon.
 
-For a second, or two of the longest advertisement intervals, it also looks for other
-hosts with the virtual addresses, listens for VRRP adverts, and measures how punctual
-this machine is. Its probes do not change the MAC address that other hosts use for
-an address. Use --no-probe to skip these observations.
+The doctor looks at the kernel, the config and the daemon's status, and tells you if there's
+something it couldn't read. It tests the firewall with packets that never leave this host.
 
-Exit status 0: no faults. 1: at least one, or the daemon reports that clients are not
-served. 2: wrong usage or configuration.`,
-		Example: "  haldir doctor\n  haldir doctor --json",
-		RunE:    func(cmd *cobra.Command, _ []string) error { return c.run(cmd) },
+It also spends a moment probing for other hosts that use your VIPs, listening for VRRP
+adverts and measuring scheduling delays. The probes don't affect which MAC address other
+hosts use for a VIP. See docs/reference/findings.md for everything it checks.
+
+Exit status:
+  0  no faults found
+  1  at least one fault, or the daemon says clients aren't being served
+  2  bad arguments, an invalid config, or not run as root`,
+		Example: `  haldir doctor
+  haldir doctor --no-probe --json`,
+		RunE: func(cmd *cobra.Command, _ []string) error { return c.run(cmd) },
 	}
-	cmd.Flags().BoolVar(&c.noProbe, "no-probe", false, "do not probe other hosts or measure anything")
+	cmd.Flags().BoolVar(&c.noProbe, "no-probe", false, "don't probe other hosts or measure anything")
 	return withFlags(cmd, c.addConfig, c.addSocket, c.addJSON)
 }
 

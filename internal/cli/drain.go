@@ -26,26 +26,26 @@ func newDrain(out output) *cobra.Command {
 	var noWait bool
 	cmd := &cobra.Command{
 		Use:   "drain" + serverArguments,
-		Short: "Remove a real server when its connections have ended",
-		Long: `Stop sending new connections to a real server, wait until the open ones have ended,
-and remove it. New connections go to other servers, even if the service is persistent.
-The drain continues if you interrupt this command, and lasts across restarts and
-reloads, until ` + "`haldir undrain`" + `. With a pair key (see haldir pair key), it applies to
-both nodes, and you can run it on either. Otherwise drain the server on the other
-node too, or a takeover brings it back. If the server fails its check in the meantime,
-on_failure may cut its connections before the timeout.
+		Short: "Take a real server out once its connections finish",
+		Long: `Stop sending new connections to a real server, wait for the open ones to finish, and then
+remove it. The drain carries on if you press Ctrl-C, and the server stays out across
+restarts and reloads until you run haldir undrain.` +
+			machineHelp + quorumHelp + pairKeyHelp + `
 
-With expire_quiescent_template = false in [ipvs], only new clients go to other servers.
-Persistent clients keep connecting to this one, so the drain also waits until their
-persistence has expired. At the timeout, any that are left move to other servers.` + machineHelp + quorumHelp + `
+Persistent clients are sent elsewhere too, unless you let their sessions finish. See
+docs/reference/pair.md#draining-a-real-server for details.
 
-Exit status 0: the server was removed. 1: another user ended the drain, or the other
-node runs but cannot be reached. With SERVICE, also if the timeout cut connections.`,
-		Example: "  haldir drain 192.0.2.11 --reason 'new kernel'\n  haldir drain web 192.0.2.11 --timeout 1h --no-wait",
+Exit status:
+  0  the server was removed or, with --no-wait, is draining
+  1  refused, someone else ended the drain, the other node is running but
+     unreachable, or (with SERVICE) the timeout cut connections
+  2  unknown address (without SERVICE); nothing was changed`,
+		Example: `  haldir drain 192.0.2.11 --reason 'new kernel'
+  haldir drain web 192.0.2.11 --timeout 1h --no-wait`,
 	}
 	cmd.Flags().DurationVar(&timeout, "timeout", 0,
-		"cut the remaining connections after this time (default: the drain time of the service; negative: never)")
-	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start the drain and return")
+		"cut what's left after this long, or never if negative (default: the service's drain setting)")
+	cmd.Flags().BoolVar(&noWait, "no-wait", false, "start the drain and return immediately")
 	return c.withServers(cmd, func(ctx context.Context) error {
 		c.order.Timeout = api.MillisecondsOf(timeout)
 		if timeout == 0 && cmd.Flags().Changed("timeout") {

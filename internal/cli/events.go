@@ -36,21 +36,20 @@ func newEvents(out output) *cobra.Command {
 	c := &eventsCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "events",
-		Short: "Show what happened on this node, when, why, and at whose request",
-		Long: `Print the events of this node, oldest first: VRRP state changes with their reason,
-health, changes of the IPVS table, notifications, reloads, crashed processes, split
-brains, addresses that other programs changed, drills, and requests of operators.
-While haldir is not running, print the events that it has stored.
+		Short: "Show what happened on this node, and why",
+		Long: `Show what happened on this node, why it happened and who asked for it, oldest event first.
+This works even while haldir is stopped, because events are stored on disk.
 
-Times are local, also those of --since. A time of day means the last time that the
-clock showed it. A terminal gets columns, and one line for each past move. A pipe
-gets one line for each event, with its date.`,
-		Example: "  haldir events\n" +
-			"  haldir events --since 1h\n" +
-			"  haldir events --since 02:45\n" +
-			"  haldir events --since 'yesterday 22:00'\n" +
-			"  haldir events --since 2030-01-02T12:00:00Z --json\n" +
-			"  haldir events --follow",
+Events cover VRRP state changes, split brains, health changes, IPVS table updates, addresses
+changed by other software, crashes, reloads, notifications, drills and operators' commands.
+In a terminal, each past VIP move is summed up in one line. In a pipe, every event is on its
+own line, with the date.
+
+All times are local. A time of day such as 02:45 means the most recent one.`,
+		Example: `  haldir events --since 1h
+  haldir events --since 'yesterday 22:00'
+  haldir events --since 2030-01-02T12:00:00Z --json
+  haldir events --follow`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			from, err := parseSince(c.since, time.Now())
 			if err != nil {
@@ -63,8 +62,8 @@ gets one line for each event, with its date.`,
 			return c.events(cmd.Context(), request)
 		},
 	}
-	cmd.Flags().StringVar(&c.since, "since", "", "show only events since this time: "+sinceForms)
-	cmd.Flags().BoolVarP(&c.follows, "follow", "f", false, "wait for new events until interrupted")
+	cmd.Flags().StringVar(&c.since, "since", "", "start at this `TIME`: "+sinceForms)
+	cmd.Flags().BoolVarP(&c.follows, "follow", "f", false, "keep printing new events until you press Ctrl-C")
 	cmd.Flags().BoolVar(&c.json, "json", false, "print JSON, one event per line")
 	return withFlags(cmd, c.addSocket, c.addStateDir)
 }

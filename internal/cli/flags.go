@@ -23,17 +23,20 @@ const (
 	defaultRunDir = "/run/haldir"
 )
 
+const reasonUsage = "`TEXT` to show as the reason in haldir status"
+
 // configFlags name the configuration.
 type configFlags struct{ config source.File }
 
 func (f *configFlags) addConfig(cmd *cobra.Command) {
 	cmd.Flags().StringVarP(&f.config.Path, "config", "c", defaultConfig,
-		"configuration file; haldir.toml includes the files conf.d/*.toml next to it")
+		"config `FILE`; haldir.toml also loads conf.d/*.toml next to it")
 	hasArguments := strings.Contains(cmd.Use, " ")
 	if !hasArguments {
 		f.takesFile(cmd)
 	}
-	cmd.Flags().StringVar(&f.config.Node, "node", "", "name of this node (default: [node] name, or the short host name)")
+	cmd.Flags().StringVar(&f.config.Node, "node", "",
+		"this node's `NAME` (default: name in [node], or the short host name)")
 	_ = cmd.RegisterFlagCompletionFunc("node", f.completeNode) // it fails only for an unknown flag
 }
 
@@ -56,17 +59,17 @@ func (f *configFlags) takesFile(cmd *cobra.Command) {
 type daemonFlags struct{ runDir, stateDir, socket string }
 
 func (f *daemonFlags) addRunDir(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.runDir, "run-dir", defaultRunDir, "directory for the API socket and runtime state")
+	cmd.Flags().StringVar(&f.runDir, "run-dir", defaultRunDir, "`DIR` for runtime state")
 }
 
 func (f *daemonFlags) addStateDir(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.stateDir, "state-dir", statefile.DefaultDir, "directory for state that survives a reboot")
+	cmd.Flags().StringVar(&f.stateDir, "state-dir", statefile.DefaultDir, "`DIR` for persistent state")
 }
 
 // addSocket adds the flags that locate the daemon.
 func (f *daemonFlags) addSocket(cmd *cobra.Command) {
 	f.addRunDir(cmd)
-	cmd.Flags().StringVar(&f.socket, "socket", "", "API socket (default: "+api.SocketName+" in the run directory)")
+	cmd.Flags().StringVar(&f.socket, "socket", "", "API socket `PATH` (default: "+api.SocketName+" in --run-dir)")
 }
 
 func (f *daemonFlags) client() *api.Client { return api.NewClientIn(f.runDir, f.socketPath()) }

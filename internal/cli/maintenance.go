@@ -21,31 +21,26 @@ type maintenanceCommand struct {
 	noWait bool
 }
 
+// maintenanceHelp ends the help of both subcommands.
+const maintenanceHelp = `
+
+With a pair key, NODE can be the other node. If it's unreachable, it picks up the request
+when it's back. See docs/reference/pair.md for details.
+
+Exit status:
+  0  done and verified
+  1  refused or incomplete; the message says why`
+
 func newMaintenance(out output) *cobra.Command {
 	c := &maintenanceCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "maintenance on|off",
-		Short: "Keep a node from becoming master, across restarts and reboots",
-		Long: `Keep a node from becoming master, across restarts and reboots.
-
-"on" hands over all virtual routers, as haldir failover does. Afterwards this node
-does not become master, even if the other one fails. Without --force, "on" is refused
-if no other node can take over, or if that node would serve clients worse.
-
-Maintenance ends with "off", or after the time of --for. If this node would then
-become master and serve clients worse, it stays in maintenance until you run
-haldir maintenance off --force.
-
-With the setting linger, "on" returns when the open TCP connections have finished.
-Anycast addresses are withdrawn without --force, and "on" returns after their linger.
-
-With a pair key (see haldir pair key), NODE can be the other node. It decides as
-if you had run the command there. If it is away, it follows when it returns. Until then
-haldir status shows the request, and the opposite command replaces it.
-
-Exit status 0: done and verified. 1: refused or incomplete; the message has the
-reason.`,
-		Example: "  haldir maintenance on --reason \"new kernel\" --for 2h\n  haldir maintenance off",
+		Short: "Take a node out of service while you work on it",
+		Long: `Take a node out of service while you work on it. In maintenance mode, a node hands over its
+VIPs and stays out of the election, even across restarts and reboots. The catch is that it
+won't take over if the other node fails.`,
+		Example: `  haldir maintenance on --reason "new kernel" --for 2h
+  haldir maintenance off`,
 	}
 	var request api.MaintenanceRequest
 	var duration time.Duration
@@ -56,21 +51,33 @@ reason.`,
 		return c.run(cmd.Context(), request)
 	}
 	on := &cobra.Command{
-		Use:     "on [NODE]",
-		Short:   "Hand over and leave the election",
-		Long:    cmd.Long,
-		Example: `  haldir maintenance on --reason "new kernel"`,
-		RunE:    run,
+		Use:   "on [NODE]",
+		Short: "Hand over the VIPs and stay out of the election",
+		Long: `Hand over this node's VIPs and keep it out of the election, even across restarts and
+reboots. It won't take over, even if the other node fails, until you run haldir maintenance
+off or the time in --for is up.
+
+haldir refuses if no other node can take over, or if clients would be worse off there. If
+you've set linger, the command waits for open TCP connections to finish.` + maintenanceHelp,
+		Example: `  haldir maintenance on --reason "new kernel"
+  haldir maintenance on --for 2h
+  haldir maintenance on lvs2  # the other node`,
+		RunE: run,
 	}
-	on.Flags().StringVar(&request.Reason, "reason", "", "reason to show in haldir status")
-	on.Flags().DurationVar(&duration, "for", 0, "end the maintenance after this time, such as 2h")
-	on.Flags().BoolVar(&request.Force, "force", false, forceUsage+", or no other node takes over")
-	on.Flags().BoolVar(&c.noWait, "no-wait", false, "do not wait for the connections that linger after the handover")
+	on.Flags().StringVar(&request.Reason, "reason", "", reasonUsage)
+	on.Flags().DurationVar(&duration, "for", 0, "end maintenance mode after this long, such as 2h")
+	on.Flags().BoolVar(&request.Force, "force", false, forceUsage+" or no other node can take over")
+	on.Flags().BoolVar(&c.noWait, "no-wait", false, "don't wait for lingering connections to finish")
 	off := &cobra.Command{
-		Use:     "off [NODE]",
-		Short:   "Rejoin the election",
-		Example: "  haldir maintenance off",
-		RunE:    run,
+		Use:   "off [NODE]",
+		Short: "End maintenance mode and rejoin the election",
+		Long: `End maintenance mode, so that the node can become master again.
+
+If the node would take over and leave clients worse off, it stays in maintenance unless you
+add --force. The same check applies when the time in --for is up.` + maintenanceHelp,
+		Example: `  haldir maintenance off
+  haldir maintenance off lvs2  # the other node`,
+		RunE: run,
 	}
 	off.Flags().BoolVar(&request.Force, "force", false, forceUsage)
 	cmd.AddCommand(withFlags(on, c.addSocket, c.addJSON), withFlags(off, c.addSocket, c.addJSON))

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -47,6 +48,29 @@ func TestManualNamesOnlyValidCommands(t *testing.T) {
 		if validateLine(wrong, complete) == nil {
 			t.Errorf("haldir %s is accepted", wrong)
 		}
+	}
+}
+
+func TestExamplesInTheHelpAreValid(t *testing.T) {
+	command := regexp.MustCompile(`(?m)(?:^ +|[|&] )haldir ([^#|&;<>\n]+)`)
+	found := 0
+	var visit func(*cobra.Command)
+	visit = func(cmd *cobra.Command) {
+		examples := strings.ReplaceAll(cmd.Example, "\\\n", "") // join continued lines
+		for _, m := range command.FindAllStringSubmatch(examples, -1) {
+			found++
+			const complete = true
+			if err := validateLine(m[1], complete); err != nil {
+				t.Errorf("help for %s: haldir %s: %v", cmd.CommandPath(), m[1], err)
+			}
+		}
+		for _, subcommand := range cmd.Commands() {
+			visit(subcommand)
+		}
+	}
+	visit(New("1.2.3", io.Discard, io.Discard))
+	if found < 50 {
+		t.Errorf("found only %d examples", found)
 	}
 }
 

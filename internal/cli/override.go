@@ -33,21 +33,26 @@ const (
 
 	machineHelp = `
 
-Without SERVICE, the command applies to every service of the server. Give several
-addresses if the machine has several. An unknown one changes nothing (exit status 2).`
+Without SERVICE, this applies to every service that uses the server. If the host has several
+addresses, list them all.`
 
 	quorumHelp = `
-The command is refused (exit status 1) if a service would have no working server left, or
-less than its quorum. With SERVICE, that is only a warning.`
+haldir refuses to leave a service below its quorum or without a working server. If you name
+a SERVICE, it only warns you.`
+
+	pairKeyHelp = `
+
+With a pair key, you can run this on either node and it applies to both. Without one, run it
+on both nodes, or it won't apply after a takeover.`
 )
 
 // newOverrides returns the commands that override the configuration of real servers.
 func newOverrides(out output) []*cobra.Command {
 	return []*cobra.Command{
 		newDrain(out),
-		newReturn(out, "undrain", "Give a drained real server new connections again"),
+		newReturn(out, "undrain", "Put a drained real server back into service"),
 		newDisable(out),
-		newReturn(out, "enable", "Return a disabled real server to its services"),
+		newReturn(out, "enable", "Put a disabled real server back into service"),
 		newWeight(out),
 	}
 }
@@ -55,10 +60,11 @@ func newOverrides(out output) []*cobra.Command {
 // addOrder adds the flags of an order. Its action is the name of the command.
 func (c *overrideCommand) addOrder(cmd *cobra.Command) {
 	c.order.Action = cmd.Name()
-	cmd.Flags().StringVar(&c.order.Reason, "reason", "", "reason to show in haldir status")
-	cmd.Flags().BoolVar(&c.order.Here, "here", false, "limit the override to this node, even with a pair key")
+	cmd.Flags().StringVar(&c.order.Reason, "reason", "", reasonUsage)
+	cmd.Flags().BoolVar(&c.order.Here, "here", false, "apply only to this node, even with a pair key")
 	if api.TakesOut(c.order.Action) {
-		cmd.Flags().BoolVar(&c.order.Force, "force", false, "without SERVICE: continue even if a service loses its quorum")
+		cmd.Flags().BoolVar(&c.order.Force, "force", false,
+			"go ahead even if a service loses its quorum (only without SERVICE)")
 	}
 	withFlags(cmd, c.addSocket, c.addJSON)
 }
@@ -114,11 +120,17 @@ func newDisable(out output) *cobra.Command {
 	c := &overrideCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "disable" + serverArguments,
-		Short: "Remove a real server from its services at once",
-		Long: "Remove a real server and cut its connections. To let them finish, use\n" +
-			"`haldir drain`. The server stays disabled across restarts and reloads, until\n" +
-			"`haldir enable`." + machineHelp + quorumHelp,
-		Example: "  haldir disable 192.0.2.11\n  haldir disable web 192.0.2.11",
+		Short: "Take a real server out now, cutting its connections",
+		Long: `Take a real server out of service immediately, cutting its open connections. To let them
+finish, use haldir drain instead. The server stays out across restarts and reloads until you
+run haldir enable.` + machineHelp + quorumHelp + pairKeyHelp + `
+
+Exit status:
+  0  the server is disabled
+  1  refused, or the other node is running but unreachable
+  2  unknown address (without SERVICE); nothing was changed`,
+		Example: `  haldir disable 192.0.2.11      # in every service
+  haldir disable web 192.0.2.11  # only in the service "web"`,
 	}
 	return c.withServers(cmd, c.sendAndPrint)
 }
@@ -127,11 +139,12 @@ func newWeight(out output) *cobra.Command {
 	c := &overrideCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "weight SERVICE REAL WEIGHT",
-		Short: "Override the configured weight of a real server",
-		Long: `Override the configured weight of a real server with a number from 0 to 65535. The
-override lasts across restarts and reloads. To return to the configured weight, use
-the word "configured" instead of a number.`,
-		Example: "  haldir weight web 192.0.2.11 5 --reason 'one disk less'\n  haldir weight web 192.0.2.11 configured",
+		Short: "Change a real server's weight without editing the config",
+		Long: `Change a real server's weight without editing the config. WEIGHT is a number from 0 to
+65535, or "configured" to go back to the weight in the config. The new weight survives
+restarts and reloads.` + pairKeyHelp,
+		Example: `  haldir weight web 192.0.2.11 5 --reason 'degraded RAID'
+  haldir weight web 192.0.2.11 configured`,
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		c.service = args[0]

@@ -11,20 +11,23 @@ import (
 )
 
 func newPairing(out output) *cobra.Command {
-	cmd := &cobra.Command{Use: "pair", Short: "Make the pair key, which both nodes share"}
+	cmd := &cobra.Command{
+		Use:     "pair",
+		Short:   "Generate the pair key, the secret both nodes share",
+		Example: "  haldir pair key > " + defaultKey,
+	}
 	cmd.AddCommand(&cobra.Command{
 		Use:   "key",
-		Short: "Print a new pair key for both nodes",
-		Long: `Print a new pair key. If both nodes have it in ` + defaultKey + `, an override such
-as haldir drain on one of them holds on both. haldir reload --pair and signed VRRP
-adverts (hmac) need it too. A node uses the file a few seconds after you create
-or change it. The pair key gives control of both nodes, so only root may read the file:
-this command sets its mode.
+		Short: "Generate a new pair key",
+		Long: `Generate a pair key and print it. Once both nodes have the same key, commands such as haldir
+drain apply to both, and you can use haldir reload --pair and signed VRRP adverts (hmac).
 
-For a key rotation, make and copy a new one in the same way. Signed adverts continue
-with the old one until both nodes have the new one. If the pair key is a credential of
-systemd, put the new line above the old one, and restart haldir on each node. After
-that, remove the old line, and restart them again.`,
+The key gives control of both nodes, so only root may read it. When you redirect the output
+to a file, this command sets the file's mode for you. Each node picks up a new key within a
+few seconds.
+
+To rotate the key, do the same again. If you keep it in a systemd credential, see
+docs/reference/pair.md#key-rotation-and-removal first.`,
 		Example: "  haldir pair key > " + defaultKey + "\n  scp " + defaultKey + " lvs2:/etc/haldir/",
 		RunE: func(*cobra.Command, []string) error {
 			if file, ok := regularFile(out.stdout); ok {

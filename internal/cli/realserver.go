@@ -31,28 +31,38 @@ type realserverCommand struct {
 func newRealserver(out output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "realserver",
-		Short: "Set up this host as a real server, verify that, or undo it",
-		Long: `Set up this host as a real server for every configured service that lists one of its
-addresses, also as its sorry server. Source NAT needs nothing.
-For DR, put the virtual address on lo and set the ARP parameters that hide
-it, or redirect its packets to a different port. For TUN, create a tunnel with the
-address on it.
-For NAT, ignore ICMP redirects, and verify that replies leave through the director.`,
+		Short: "Set up this host as a real server",
+		Long: `Set up this host's network so that it can be a real server. haldir reads the same config as
+the nodes, and prepares the host for every service that lists one of its addresses as a real
+server or sorry server.
+
+What it changes depends on the service's forwarding mode:
+  dr    adds the VIP to lo and hides it from ARP, or redirects its packets
+  tun   creates a tunnel device and adds the VIP to it
+  nat   ignores ICMP redirects, and checks that replies go via the director
+  snat  nothing
+
+To keep the setup across reboots, enable the haldir-realserver unit. See docs/realserver.md
+for more.`,
+		Example: `  haldir realserver apply   # set it up once
+  haldir realserver status  # see how it's doing`,
 	}
 	c := &realserverCommand{output: out} // only one of its commands runs
-	apply := c.newCommand("apply", "Set up this host, and verify the result", c.apply)
-	apply.Long = `Set up this host. The previous state is saved first, so that "remove" can restore it
-exactly. If you run it again, it changes only what differs.`
+	apply := c.newCommand("apply", "Set up this host once and verify the result", c.apply)
+	apply.Long = `Set up this host as a real server, verify the result and exit.
+
+haldir saves the previous settings first, so haldir realserver remove can restore them. It's
+safe to run this again, because it only changes what differs.`
 	withFlags(apply, c.addConfig, c.addRunDir)
 
-	verify := c.newCommand("verify", "Compare this host with the configuration", c.verify)
-	verify.Long = `Read every setting from the kernel. If one is wrong, the exit status is 1, and the line
-of the setting has the remedy.`
+	verify := c.newCommand("verify", "Check this host's settings against the config", c.verify)
+	verify.Long = `Check that this host's kernel has every setting that the config calls for. If one is wrong,
+the output shows how to fix it and the exit status is 1.`
 	withFlags(verify, c.addConfig, c.addJSON, c.addRunDir)
 
-	remove := c.newCommand("remove", "Undo apply", c.remove)
-	remove.Long = `Undo the changes of "apply" in reverse order, and restore the previous values. Nothing
-else is changed.`
+	remove := c.newCommand("remove", "Undo the real server setup", c.remove)
+	remove.Long = `Undo what haldir realserver apply did, in reverse order, and restore the previous settings.
+Everything else on the host is left alone.`
 	withFlags(remove, c.addRunDir)
 	cmd.AddCommand(apply, verify, remove, newKeeper(out), newKeeperStatus(out))
 	return cmd

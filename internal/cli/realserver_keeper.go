@@ -32,16 +32,17 @@ func newKeeper(out output) *cobra.Command {
 	var drain time.Duration
 	cmd := &cobra.Command{
 		Use:   "run",
-		Short: "Set up this host as a real server, and keep it that way",
-		Long: `Apply the configuration and keep running in the foreground. Changes by other programs
-are repaired within a second. Changes of the configuration files and of the host's
-own addresses are applied too. SIGHUP reads the configuration at once. An invalid
-configuration is refused and changes nothing.
+		Short: "Set up this host and keep it that way",
+		Long: `Set up this host as a real server, then stay in the foreground to keep it that way. If
+something else changes a setting, haldir puts it back within a second.
 
-SIGTERM undoes everything. With --drain it first waits until the connections to the
-services have ended; drain the real server on the directors before that. A crash
-leaves the host unchanged, and the next run continues from there.`,
-		Example: "  haldir realserver run\n  haldir realserver run --drain 5m",
+haldir also follows changes to the config and to the host's own addresses, and SIGHUP makes
+it reload immediately. If the new config is invalid, nothing changes.
+
+SIGTERM undoes the setup, so drain the server on the directors first. A crash leaves the
+setup in place, and the next run picks up from there.`,
+		Example: `  haldir realserver run
+  haldir realserver run --drain 5m  # let connections finish before stopping`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if drain < 0 {
 				return usagef("--drain %s: must not be negative", drain)
@@ -51,9 +52,9 @@ leaves the host unchanged, and the next run continues from there.`,
 			return flushLog(log, err)
 		},
 	}
-	cmd.Flags().BoolVar(&leave, "leave", false, "do not undo anything at the end")
+	cmd.Flags().BoolVar(&leave, "leave", false, "leave the setup in place when stopping")
 	cmd.Flags().DurationVar(&drain, "drain", 0,
-		"at the end, wait at most this long until the connections to the services have ended")
+		"when stopping, wait up to this long for connections to the services to finish")
 	return withFlags(cmd, c.addConfig, c.addRunDir)
 }
 
@@ -118,14 +119,14 @@ func newKeeperStatus(out output) *cobra.Command {
 	c := &realserverCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the state of this real server",
-		Long: `Show which services this host serves, how many connections they have, what haldir
-realserver run has done, and the current value of every setting in the
-kernel.
+		Short: "Show how this real server is doing",
+		Long: `Show the services this host is a real server for, their connection counts, and each
+setting's current value in the kernel. You'll also see what haldir realserver run has done.
 
-Exit status 0: there is no problem. 1: there is one.`,
-		Example: "  haldir realserver status\n  haldir realserver status --json",
-		RunE:    func(cmd *cobra.Command, _ []string) error { return c.status(cmd.Context()) },
+The exit status is 1 if there's a problem, and 0 otherwise.`,
+		Example: `  haldir realserver status
+  haldir realserver status --json`,
+		RunE: func(cmd *cobra.Command, _ []string) error { return c.status(cmd.Context()) },
 	}
 	return withFlags(cmd, c.addConfig, c.addRunDir, c.addJSON)
 }

@@ -17,7 +17,7 @@ const referenceIntro = `# Commands
 
 <!-- Generated from internal/cli by TestCommandReferenceIsCurrent with -update. -->
 
-This page has the ` + "`--help`" + ` of each command, as the manual pages do. [Exit statuses](status.md#exit-status) are the same for all.
+This page shows every command's ` + "`--help`" + `, which you can also read as man pages. All commands share the same [exit statuses](status.md#exit-status).
 `
 
 // TestCommandReferenceIsCurrent compares the reference with the help of the commands. With -update it writes the

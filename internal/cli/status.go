@@ -46,29 +46,24 @@ func newStatus(out output, release string) *cobra.Command {
 	c := &statusCommand{output: out, release: release, config: source.File{Path: defaultConfig}}
 	cmd := &cobra.Command{
 		Use:   "status [NAME]...",
-		Short: "Show whether the pair is healthy, its nodes and real servers",
-		Long: `Show whether clients are served, by which node, and whether another node could take
-over now. That first line is the verdict. Then list the problems, the role of each node,
-and the real servers of each service. Of a large pool, only the servers that need
-attention are listed. The state is read from the kernel and the running processes each time.
+		Short: "Show whether the pair is healthy",
+		Long: `Show whether the pair is healthy. The first line is the verdict: whether clients are being
+served, by which node, and whether another node could take over right now. Any problems come
+next, followed by the nodes and real servers.
 
-With names or --all, show every detail: trackers, addresses, announcements, and
-real servers with their health and connections.
+In a large pool, only the servers that need attention are listed, unless you name the
+service or use --all. On a real server, you'll see that host's setup instead.
 
-On a real server, show its setup, as haldir realserver status does.
+Exit status:
+  0  no problems, though the other node's state may be unknown
+  1  there's a problem, or haldir isn't running
 
-Exit status 0: there is no problem. 1: there is one, or the daemon does not run.
-It is 0 too if only the state of the other node is unknown.
-
---check prints the verdict and the problems for a monitoring system such as Icinga or
-Nagios, and uses the exit statuses of their plugins. 0: the pair is healthy. 1: it serves,
-but something is wrong or unknown. 2: no node serves, or too few real servers answer.
-3: unknown, because haldir does not answer or hears no other node.`,
-		Example: "  haldir status\n" +
-			"  haldir status --watch\n" +
-			"  haldir status web edge\n" +
-			"  haldir status --json\n" +
-			"  haldir status --real 192.0.2.11",
+With --check, it exits like a Nagios or Icinga plugin: 0 if healthy, 1 for a warning, 2 if
+clients aren't being served, and 3 if haldir doesn't answer or this node is cut off. See
+docs/reference/status.md for all the verdicts.`,
+		Example: `  haldir status
+  haldir status web                # one virtual router or service in detail
+  haldir status --real 192.0.2.11  # one real server's health checks`,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			c.view.names = names
 			switch {
@@ -84,11 +79,10 @@ but something is wrong or unknown. 2: no node serves, or too few real servers an
 		},
 	}
 	withFlags(cmd, c.addSocket, c.addJSON)
-	cmd.Flags().BoolVarP(&c.watches, "watch", "w", false, "redraw every second until interrupted")
-	cmd.Flags().BoolVarP(&c.view.all, "all", "a", false, "show every detail")
-	cmd.Flags().StringVar(&c.real, "real", "",
-		"show the checks of one real server (address with or without port) and their recent results")
-	cmd.Flags().BoolVar(&c.check, "check", false, "print only what is wrong, with the exit statuses of monitoring plugins")
+	cmd.Flags().BoolVarP(&c.watches, "watch", "w", false, "refresh every second until you press Ctrl-C")
+	cmd.Flags().BoolVarP(&c.view.all, "all", "a", false, "show everything in detail")
+	cmd.Flags().StringVar(&c.real, "real", "", "show recent health checks for this `IP[:PORT]`")
+	cmd.Flags().BoolVar(&c.check, "check", false, "print only the verdict and problems, for monitoring")
 	for _, other := range []string{"watch", "all", "json", "real"} {
 		cmd.MarkFlagsMutuallyExclusive("check", other)
 	}

@@ -41,26 +41,26 @@ func newTrace(out output) *cobra.Command {
 	c := &traceCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "trace CLIENT ADDRESS:PORT",
-		Short: "Show the path of a client's packet, or capture it",
-		Long: `Show the path of a packet from a client to a virtual address: the director that receives
-it, the matching service, the real server and why it is chosen, the MAC and IP addresses
-at each hop, what the real server needs, and the way of the reply. Run this on the
-master, whose kernel decides. CLIENT is an address for a new connection, or an address
-and port for a connection that may exist.
+		Short: "Show the path a client's packet takes, or capture it",
+		Long: `Show the path that a client's packet takes to a VIP: which director, service and real server
+handle it, why that server is chosen, and how the reply gets back. Run it on the master,
+since that's the kernel that decides.
 
-With --live the command captures the client's frames on this host's interfaces instead.
+The output includes the MAC and IP addresses at each hop, and the setup that the real server
+needs. To trace an existing connection instead of a new one, add the client's port.
 
-Exit status 0: the packet arrives, or frames were captured. 1: it does not arrive, or
-none were captured.`,
-		Example: "  haldir trace 198.51.100.7 192.0.2.100:80\n" +
-			"  haldir trace 198.51.100.7:40123 192.0.2.100:80\n" +
-			"  haldir trace 198.51.100.7 192.0.2.100:80 --live",
+Exit status:
+  0  the packet would arrive or, with --live, frames were captured
+  1  it wouldn't arrive, or nothing was captured`,
+		Example: `  haldir trace 198.51.100.7 192.0.2.100:80
+  haldir trace 198.51.100.7:40123 192.0.2.100:80
+  haldir trace 198.51.100.7 192.0.2.100:80 --live`,
 		RunE: func(cmd *cobra.Command, args []string) error { return c.run(cmd, args[0], args[1]) },
 	}
-	cmd.Flags().StringVar(&c.protocol, "protocol", "tcp", "tcp, udp or sctp")
-	cmd.Flags().BoolVar(&c.live, "live", false, "capture the client's next frames on this host's interfaces")
-	cmd.Flags().IntVar(&c.count, "count", 10, "with --live: end after this many frames, 1 to 10000")
-	cmd.Flags().DurationVar(&c.wait, "timeout", 30*time.Second, "with --live: end after this time, 1s to 1h")
+	cmd.Flags().StringVar(&c.protocol, "protocol", "tcp", "protocol `NAME`: tcp, udp or sctp")
+	cmd.Flags().BoolVar(&c.live, "live", false, "capture the client's frames on this host instead")
+	cmd.Flags().IntVar(&c.count, "count", 10, "stop --live after `N` frames, 1 to 10000")
+	cmd.Flags().DurationVar(&c.wait, "timeout", 30*time.Second, "stop --live after this long, 1s to 1h")
 	return withFlags(cmd, c.addConfig, c.addSocket, c.addJSON)
 }
 

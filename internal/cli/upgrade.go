@@ -27,19 +27,20 @@ func newUpgrade(out output) *cobra.Command {
 	c := &upgradeCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "upgrade",
-		Short: "Switch to the newly installed program without a failover",
-		Long: `Switch the daemon to the program that is now on disk. Its processes are replaced one
-after the other and keep the VRRP states, the addresses and the IPVS table: a master
-stays master, and connections continue. If the new program refuses the
-configuration, nothing is changed. If it does not work, the old one returns. If the
-program on disk is still the same, this is a restart. An older version is refused
-while an address lingers.
+		Short: "Switch to a newly installed binary without a failover",
+		Long: `Switch the running daemon to the binary that's now on disk. haldir replaces its processes
+one at a time and keeps the VRRP state, VIPs and IPVS table, so a master stays master and
+connections stay open.
+
+If the new binary rejects the config, nothing changes, and if it fails to run properly,
+haldir goes back to the old one. If the binary hasn't changed, this works as a restart. You
+can't downgrade during a linger. See docs/compatibility.md for more.
 
 Exit status:
-  0  the new program runs, and nothing else changed
-  1  the upgrade was undone, or something changed in the meantime
-  2  the upgrade was refused, and nothing was changed`,
-		Example: "  make install && haldir upgrade",
+  0  the new binary is running, and nothing else changed
+  1  the upgrade was rolled back, or something changed while it ran
+  2  refused; nothing was changed`,
+		Example: `  make install && haldir upgrade`,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context()) },
 	}
 	return withFlags(cmd, c.addSocket, c.addJSON)

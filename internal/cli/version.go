@@ -13,9 +13,12 @@ import (
 
 func newVersion(out output, release string) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "version",
-		Short:   "Print version, commit, Go version, kernel and ip_vs",
-		Example: "  haldir version --json",
+		Use:   "version",
+		Short: "Show the haldir, Go, kernel and IPVS versions",
+		Long: `Show haldir's version and commit, the Go version it was built with, and the kernel and IPVS
+versions on this host.`,
+		Example: `  haldir version
+  haldir version --json`,
 		RunE: func(*cobra.Command, []string) error {
 			v := render.VersionInfo{
 				Release: release,

@@ -20,12 +20,14 @@ func newZero(out output) *cobra.Command {
 	c := &zeroCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "zero [SERVICE]",
-		Short: "Reset the IPVS counters of one service or of all",
-		Long: `Reset the kernel's counters of connections, packets and bytes on this node: those of
-one service and its real servers, or of all configured services. The command prints
-the previous values. It does not change services of other programs, nor the number
-of open connections.`,
-		Example: "  haldir zero web\n  haldir zero --json",
+		Short: "Reset the IPVS traffic counters",
+		Long: `Reset the kernel's connection, packet and byte counters on this node, and print the values
+they had.
+
+This doesn't affect the number of open connections, or IPVS services that belong to other
+software.`,
+		Example: `  haldir zero      # every service in the config
+  haldir zero web  # one service and its real servers`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.run(cmd.Context(), api.ZeroRequest{Service: optionalArgument(args)})
 		},
