@@ -67,7 +67,8 @@ var indentedLines = regexp.MustCompile(`(?m)(?:^  .*\n?)+`)
 // Markdown, which would run their lines together.
 func keepLayout(cmd *cobra.Command) {
 	cmd.Long = indentedLines.ReplaceAllStringFunc(cmd.Long, func(lines string) string {
-		return "\n```\n" + strings.TrimSuffix(lines, "\n") + "\n```\n"
+		unindented := strings.ReplaceAll("\n"+strings.TrimSuffix(lines, "\n"), "\n  ", "\n") // man indents them
+		return "\n```" + unindented + "\n```\n"
 	})
 	for _, subcommand := range cmd.Commands() {
 		keepLayout(subcommand)

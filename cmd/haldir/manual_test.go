@@ -39,7 +39,7 @@ func TestManualPageOfKeysFitsATerminal(t *testing.T) {
 	}
 	failover, err := os.ReadFile(filepath.Join(folder, "haldir-failover.8"))
 	testenv.Must(t, err)
-	if !strings.Contains(string(failover), ".EX\n  0  ") {
+	if !strings.Contains(string(failover), ".EX\n0  ") {
 		t.Errorf("haldir-failover(8) doesn't keep the exit statuses on separate lines:\n%s", failover)
 	}
 	var warnings strings.Builder
