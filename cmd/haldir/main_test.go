@@ -169,13 +169,13 @@ func TestExitStatusAndMessages(t *testing.T) {
 			name:   "status without a daemon",
 			args:   []string{"status", "--run-dir", nowhere},
 			status: exitProblem,
-			stderr: []string{"haldir: requesting status", "haldir is not running"},
+			stderr: []string{"haldir: cannot connect to " + nowhere, "haldir is not running"},
 		},
 		{
 			name:   "reload without a daemon",
 			args:   []string{"reload", "--run-dir", nowhere},
 			status: exitProblem,
-			stderr: []string{"haldir: requesting reload", "haldir is not running"},
+			stderr: []string{"haldir: cannot connect to " + nowhere, "haldir is not running"},
 		},
 		{
 			name:   "another socket",

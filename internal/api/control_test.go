@@ -264,12 +264,11 @@ func TestClientReportsMissingDaemon(t *testing.T) {
 	for name, path := range sockets {
 		t.Run(name, func(t *testing.T) {
 			_, err := NewClient(path).Status(t.Context())
-			want := "requesting status at " + path + ": haldir is not running here"
+			want := "cannot connect to " + path + ": haldir is not running here"
 			if !errors.Is(err, ErrNotRunning) || err.Error() != want {
 				t.Errorf("Status = %v, want %q", err, want)
 			}
 			_, err = NewClient(path).Events(t.Context(), EventsRequest{After: 7})
-			want = "requesting events at " + path + ": haldir is not running here"
 			if err == nil || err.Error() != want {
 				t.Errorf("Events = %v, want %q", err, want)
 			}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 var optionalArguments = regexp.MustCompile(`\[.*\]\.*`)
@@ -29,6 +31,9 @@ func enforceUsage(cmd *cobra.Command) {
 
 	required := strings.Fields(optionalArguments.ReplaceAllString(strings.Join(words, " "), ""))
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if err := conflictingFlags(cmd); err != nil {
+			return err
+		}
 		lastRepeats := strings.Contains(cmd.Use, "...")
 		switch {
 		case len(args) < len(required):
@@ -46,6 +51,20 @@ func enforceUsage(cmd *cobra.Command) {
 	for _, subcommand := range cmd.Commands() {
 		enforceUsage(subcommand)
 	}
+}
+
+// conflictingFlags reports two mutually exclusive flags before cobra does, because its message is hard to follow.
+func conflictingFlags(cmd *cobra.Command) (err error) {
+	const exclusiveGroups = "cobra_annotation_mutually_exclusive" // set by MarkFlagsMutuallyExclusive
+	cmd.Flags().Visit(func(flag *pflag.Flag) {
+		for _, group := range flag.Annotations[exclusiveGroups] {
+			given := slicesx.Filter(strings.Fields(group), cmd.Flags().Changed)
+			if len(given) > 1 {
+				err = fmt.Errorf("--%s and --%s can't be used together", given[0], given[1])
+			}
+		}
+	})
+	return err
 }
 
 // withFlags adds flags that several commands share, and returns the command.
@@ -80,8 +99,14 @@ func unknownCommand(cmd *cobra.Command, name string) error {
 	return errors.New(text)
 }
 
-// explainFlag explains an unknown flag that is really a negative number, or that other tools have.
+// explainFlag explains an unknown flag that is really a negative number, or that other tools have. It also shows
+// how to write a duration.
 func explainFlag(cmd *cobra.Command, err error) error {
+	invalid, ok := errors.AsType[*pflag.InvalidValueError](err)
+	if ok && invalid.GetFlag().Value.Type() == "duration" {
+		return fmt.Errorf("--%s %q: expected a duration in hours, minutes or seconds, such as 2h, 5m or 30s",
+			invalid.GetFlag().Name, invalid.GetValue())
+	}
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)
 	if !ok {
 		return err

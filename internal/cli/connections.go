@@ -89,7 +89,7 @@ func (c *connectionsCommand) resolveService(ctx context.Context, service string,
 	}
 	status, err := c.client().Status(ctx)
 	if err != nil {
-		return fmt.Errorf("looking up service %q: %w", service, err)
+		return fmt.Errorf("looking up service %q: %w", service, explainNotRunning(err))
 	}
 	f.virtual = listeners(status, service)
 	if len(f.virtual) == 0 {

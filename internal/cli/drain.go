@@ -116,12 +116,12 @@ func (c *overrideCommand) awaitDrain(ctx context.Context, server api.Server) (ap
 			informed = time.Now()
 			showProgress(c.stderr, fmt.Sprintf("draining %s: waiting for the connections on the other node", name))
 		case time.Since(informed) > takeoverTimeout:
-			return server, fmt.Errorf("%s is draining, but this node does not have its connections, and cannot ask %s",
+			return server, fmt.Errorf("%s is draining, but its connections aren't on this node, which cannot ask %s",
 				name, missed)
 		}
 
 		if syncx.Sleep(ctx, pause) != nil {
-			return server, fmt.Errorf("interrupted; %s is still draining (haldir undrain stops that)", c.subject())
+			return server, fmt.Errorf("interrupted; %s is still draining (run haldir undrain to stop it)", c.subject())
 		}
 		next, err := c.client().Server(ctx, server.Service, server.Real)
 		switch {
@@ -129,7 +129,7 @@ func (c *overrideCommand) awaitDrain(ctx context.Context, server api.Server) (ap
 			server = next
 		case ctx.Err() != nil: // the next round reports the interrupt
 		default:
-			return server, fmt.Errorf("%w (the drain continues once haldir runs)", err)
+			return server, fmt.Errorf("%w (the drain continues once haldir is running again)", err)
 		}
 	}
 }

@@ -81,9 +81,9 @@ func (c *eventsCommand) events(ctx context.Context, request api.EventsRequest) e
 func (c *eventsCommand) storedEvents(since time.Time, daemonErr error) error {
 	events, readErr := journal.Read(journal.Path(c.stateDir)) // there may be events despite an error
 	if len(events) == 0 {
-		return errors.Join(daemonErr, readErr)
+		return errors.Join(explainNotRunning(daemonErr), readErr)
 	}
-	fmt.Fprintf(c.stderr, "%v. It has stored these events:\n", daemonErr)
+	fmt.Fprintf(c.stderr, "%v. Showing the events stored on disk:\n", daemonErr)
 	events = slices.DeleteFunc(events, func(e journal.Event) bool { return e.At.Before(since) })
 	printErr := c.printEvents(events)
 	return cmp.Or(printErr, readErr)
@@ -112,7 +112,7 @@ func (c *eventsCommand) follow(ctx context.Context, request api.EventsRequest) e
 		case reached && api.Missing(err): // the daemon may be restarting
 			_ = syncx.Sleep(ctx, followRetry)
 		default:
-			return err
+			return explainNotRunning(err)
 		}
 	}
 }

@@ -48,7 +48,7 @@ func (f *configFlags) takesFile(cmd *cobra.Command) {
 			return nil
 		}
 		if cmd.Flags().Changed("config") {
-			return fmt.Errorf("two configuration files given: %s and %s", f.config.Path, args[0])
+			return fmt.Errorf("got two config files, %s and %s; give only one", f.config.Path, args[0])
 		}
 		f.config.Path = args[0]
 		return nil

@@ -45,3 +45,31 @@ func TestCheckOfAKeepalivedFileNamesTheImport(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryCommandSaysHowToStartAMissingDaemon(t *testing.T) {
+	dir := t.TempDir()
+	lines := []string{
+		"status --real 192.0.2.11", "events --state-dir " + dir, "events --follow", "failover", "upgrade",
+		"drain 192.0.2.11", "drain web 192.0.2.11", "undrain web 192.0.2.11 --wait", "connections --service web",
+	}
+	want := "cannot connect to " + dir + "/haldir.sock: haldir is not running here (remedy: run systemctl start haldir"
+	for _, line := range lines {
+		got, _, stderr := haldir(append(strings.Fields(line), "--run-dir", dir)...)
+		if got != exitProblem || !strings.Contains(stderr, want) {
+			t.Errorf("haldir %s: exit status %d, %q; want %q", line, got, stderr, want)
+		}
+	}
+}
+
+func TestFlagMistakesAreExplained(t *testing.T) {
+	tests := map[string]string{
+		"maintenance on --for 2d":       `--for "2d": expected a duration in hours, minutes or seconds`,
+		"reload --dry-run --confirm 2m": "--dry-run and --confirm can't be used together",
+	}
+	for line, want := range tests {
+		got, _, stderr := haldir(strings.Fields(line)...)
+		if got != exitUsage || !strings.Contains(stderr, want) {
+			t.Errorf("haldir %s: exit status %d, %q; want %q", line, got, stderr, want)
+		}
+	}
+}

@@ -23,7 +23,7 @@ func (o *output) awaitLinger(ctx context.Context, client *api.Client, node strin
 	for first := true; ; first = false {
 		s, err := client.Status(ctx)
 		if err != nil && ctx.Err() == nil { // an interrupt is reported below
-			return fmt.Errorf("waiting for the connections that linger: %w", err)
+			return fmt.Errorf("waiting for lingering connections: %w", err)
 		}
 		progress, lingers := lingerProgress(s, node)
 		if err == nil && !lingers {
@@ -51,7 +51,7 @@ func (o *output) printLingerEnd(ctx context.Context, client *api.Client, since t
 	showProgress(o.stderr, "")
 	result, err := client.Events(ctx, api.EventsRequest{Since: since})
 	if err != nil {
-		o.progressf("unknown whether all connections have finished: %v", err)
+		o.progressf("cannot tell whether all connections have finished: %v", err)
 		return
 	}
 	for _, e := range result.Events {

@@ -95,7 +95,7 @@ func (c *maintenanceCommand) run(ctx context.Context, request api.MaintenanceReq
 	handedOver := request.On && result.Done && !result.NoRouters
 	if handedOver && !c.noWait {
 		if err := c.awaitLinger(ctx, c.client(), request.Node); err != nil {
-			return fmt.Errorf("in maintenance, but: %w", err)
+			return fmt.Errorf("maintenance mode is on, but the wait didn't finish: %w", err)
 		}
 	}
 	if c.json {
@@ -111,20 +111,22 @@ func (c *maintenanceCommand) printOutcome(request api.MaintenanceRequest, result
 	switch {
 	case result.Later != "":
 		opposite := api.MaintenanceCommand(!request.On, node)
-		return fmt.Errorf("%s will follow when it can be reached: %s; %s replaces this request",
+		return fmt.Errorf("%s will pick up the request when it can be reached: %s; to replace the request, run %s",
 			node, result.Later, opposite)
 	case result.Refused != "" && request.Node != "":
 		reason := strings.Replace(result.Refused, "this node", "it", 1)
 		return fmt.Errorf("%s refuses: %s", node, reason)
 	case result.Refused != "" && !request.On:
-		return fmt.Errorf("still in maintenance: %s (--force ignores that)", result.Refused)
+		return fmt.Errorf("still in maintenance: %s (to end it anyway, use --force)", result.Refused)
 	case result.Refused != "" && needsForce(result.Handovers):
-		return fmt.Errorf("not in maintenance: %s (--force ignores that, and clients will be worse off)", result.Refused)
+		return fmt.Errorf("not in maintenance: %s (--force overrides this, but clients will be worse off)",
+			result.Refused)
 	case result.Refused != "":
-		return fmt.Errorf("not in maintenance: %s (--force ignores that, and stops the service)", result.Refused)
+		return fmt.Errorf("not in maintenance: %s (--force overrides this, but takes the service down)",
+			result.Refused)
 	case !result.Done:
 		return errors.New("the request was accepted, " +
-			"but some virtual routers or addresses are not in their new state yet: see haldir status")
+			"but some virtual routers or VIPs haven't reached their new state yet (see haldir status)")
 	case request.On:
 		until := api.MaintenanceCommand(false, request.Node)
 		if m := result.Maintenance; m != nil && !m.Until.IsZero() {
@@ -141,7 +143,7 @@ func (c *maintenanceCommand) printOutcome(request api.MaintenanceRequest, result
 	case result.NoRouters:
 		fmt.Fprint(c.stdout, "maintenance ended: ", anycast)
 	default:
-		fmt.Fprintf(c.stdout, "maintenance ended: %s takes part in elections again\n%s", node, anycast)
+		fmt.Fprintf(c.stdout, "maintenance ended: %s is back in the election\n%s", node, anycast)
 	}
 	return nil
 }

@@ -104,7 +104,7 @@ func TestOperatorCommands(t *testing.T) {
 			backend: operatorBackend{failover: api.FailoverResult{Handovers: worse}},
 			want:    exitProblem,
 			stdout:  "edge: lvs2 cannot",
-			stderr:  "haldir: refused, because clients would be worse off (--force",
+			stderr:  "haldir: refused because clients would be worse off (to go ahead anyway, use --force)",
 			asked:   "{Routers:[] Shutdown:false Force:false}",
 		},
 		{
@@ -131,8 +131,9 @@ func TestOperatorCommands(t *testing.T) {
 			backend: operatorBackend{failover: api.FailoverResult{Handovers: worse}},
 			want:    exitProblem,
 			stdout:  "edge: lvs2 cannot",
-			stderr:  "haldir: refused, because clients would be worse off (haldir failover --force on",
-			asked:   "failback",
+			stderr: "haldir: refused because clients would be worse off " +
+				"(to go ahead anyway, use haldir failover --force on",
+			asked: "failback",
 		},
 		{
 			name:    "no such router",
@@ -185,8 +186,8 @@ func TestOperatorCommands(t *testing.T) {
 			args:    "maintenance off lvs2",
 			backend: operatorBackend{maintenance: api.MaintenanceResult{Later: "it is silent"}},
 			want:    exitProblem,
-			stderr: "haldir: lvs2 will follow when it can be reached: it is silent; " +
-				"haldir maintenance on lvs2 replaces this request\n",
+			stderr: "haldir: lvs2 will pick up the request when it can be reached: it is silent; " +
+				"to replace the request, run haldir maintenance on lvs2\n",
 			asked: "{On:false Reason: Force:false For:0 Node:lvs2}",
 		},
 		{
@@ -206,8 +207,9 @@ func TestOperatorCommands(t *testing.T) {
 			}},
 			want:   exitProblem,
 			stdout: "edge: no other",
-			stderr: "haldir: not in maintenance: this node is still needed (--force ignores that, and stops the service)\n",
-			asked:  "{On:true Reason: Force:false For:0 Node:}",
+			stderr: "haldir: not in maintenance: this node is still needed " +
+				"(--force overrides this, but takes the service down)\n",
+			asked: "{On:true Reason: Force:false For:0 Node:}",
 		},
 		{
 			name:    "on, with a worse node",
@@ -215,7 +217,7 @@ func TestOperatorCommands(t *testing.T) {
 			backend: operatorBackend{maintenance: api.MaintenanceResult{Refused: "no", Handovers: worse}},
 			want:    exitProblem,
 			stdout:  "edge: lvs2 cannot",
-			stderr:  "haldir: not in maintenance: no (--force ignores that, and clients",
+			stderr:  "haldir: not in maintenance: no (--force overrides this, but clients",
 			asked:   "{On:true Reason: Force:false For:0 Node:}",
 		},
 		{
@@ -224,7 +226,7 @@ func TestOperatorCommands(t *testing.T) {
 			backend: operatorBackend{maintenance: api.MaintenanceResult{Refused: "no", Handovers: worse}},
 			want:    exitProblem,
 			stdout:  "edge: lvs2 cannot",
-			stderr:  "haldir: still in maintenance: no (--force ignores that)\n",
+			stderr:  "haldir: still in maintenance: no (to end it anyway, use --force)\n",
 			asked:   "{On:false Reason: Force:false For:0 Node:}",
 		},
 		{
@@ -248,7 +250,7 @@ func TestOperatorCommands(t *testing.T) {
 			args:    "maintenance off",
 			backend: operatorBackend{maintenance: api.MaintenanceResult{Done: true}},
 			want:    exitDone,
-			stdout:  "maintenance ended: this node takes part in elections again\n",
+			stdout:  "maintenance ended: this node is back in the election\n",
 			asked:   "{On:false Reason: Force:false For:0 Node:}",
 		},
 		{

@@ -93,7 +93,7 @@ func (c *overrideCommand) parseServers(cmd *cobra.Command, args []string) error 
 	case len(args) > 2:
 		return usagef("unexpected argument %q "+forms, args[2], cmd.Name())
 	case c.order.Force:
-		return usagef("--force is not needed with a service: that form only warns of a lost quorum")
+		return usagef("--force is not needed when you name a service, because losing quorum is then only a warning")
 	}
 	c.service = args[0]
 	c.order.Addresses = args[1:]
@@ -188,7 +188,7 @@ func (c *overrideCommand) request(ctx context.Context) ([]api.Server, error) {
 		order := c.order.For(c.service, c.order.Addresses[0])
 		order.Weight = c.weight
 		server, err := c.client().Order(ctx, order)
-		return []api.Server{server}, err
+		return []api.Server{server}, explainNotRunning(err)
 	}
 	machine, err := c.client().Machine(ctx, c.order)
 	if err != nil {

@@ -32,7 +32,7 @@ docs/reference/pair.md#key-rotation-and-removal first.`,
 		RunE: func(*cobra.Command, []string) error {
 			if file, ok := regularFile(out.stdout); ok {
 				if err := file.Chmod(0o600); err != nil {
-					return withExitStatus(fmt.Errorf("hiding the pair key from other users: %w", err))
+					return withExitStatus(fmt.Errorf("restricting the pair key file's permissions: %w", err))
 				}
 			}
 			_, err := io.WriteString(out.stdout, secret.NewKey())

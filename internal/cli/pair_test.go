@@ -48,8 +48,8 @@ func (confirmBackend) Confirm(context.Context) (api.ConfirmResult, error) {
 func TestConfirmReportsANodeThatCannotStoreTheChange(t *testing.T) {
 	dir := serveBackend(t, confirmBackend{})
 	status, out, errs := haldir("confirm", "--run-dir", dir)
-	const wantOut = "confirmed: the running configuration stays; also on lvs2\n"
-	const wantErrs = "haldir: lvs2 runs the change, but a restart returns\n"
+	const wantOut = "confirmed: keeping the running config; also on lvs2\n"
+	const wantErrs = "haldir: lvs2 is running the new config, but a restart returns\n"
 	if status != exitProblem || out != wantOut || errs != wantErrs {
 		t.Errorf("status %d, %q, %q", status, out, errs)
 	}

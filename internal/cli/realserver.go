@@ -156,7 +156,7 @@ func (c *realserverCommand) apply(ctx context.Context) error {
 	if err := c.runner().Apply(ctx, state); err != nil {
 		return err
 	}
-	c.runner().Log.Info("a reboot undoes this setup; systemctl enable --now haldir-realserver keeps it")
+	c.runner().Log.Info("this setup won't survive a reboot; to keep it, run systemctl enable --now haldir-realserver")
 	return c.verifyState(ctx, state)
 }
 

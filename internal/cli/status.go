@@ -146,15 +146,15 @@ func (c *statusCommand) fetchStatus(ctx context.Context) (api.Status, error) {
 	if noDirector {
 		why = api.ErrNoDirector.Error()
 	}
-	held := "this host has no virtual address"
+	held := "this host holds no VIPs"
 	ours, err := c.heldAddresses(ctx)
 	switch {
 	case err != nil:
 		held = err.Error()
 	case len(ours) > 0:
-		held = "this host has " + safetext.List(ours)
+		held = "this host holds " + safetext.List(ours)
 	}
-	return status, fmt.Errorf("unknown whether the pair is healthy: %s; %s", why, held)
+	return status, fmt.Errorf("cannot tell whether the pair is healthy: %s; %s", why, held)
 }
 
 // heldAddresses reads from the kernel which virtual addresses this host has.
@@ -219,7 +219,7 @@ func (c *statusCommand) realServerStatus(ctx context.Context) error {
 	}
 	nodes := strings.Join(cfg.Nodes(), " or ")
 	return fmt.Errorf("this host is a real server of %s, %s%s", safetext.List(names), role,
-		phrase.Remedyf("run haldir status on %s; here, haldir realserver status and haldir doctor test this host",
+		phrase.Remedyf("run haldir status on %s; to test this host, run haldir realserver status or haldir doctor",
 			cmp.Or(nodes, "a node")))
 }
 
@@ -295,7 +295,7 @@ func (c *statusCommand) watch(ctx context.Context) error {
 func (c *statusCommand) checks(ctx context.Context) error {
 	report, err := c.client().Checks(ctx, c.real)
 	if err != nil {
-		return err
+		return explainNotRunning(err)
 	}
 	bad := func(r api.CheckReport) bool { return r.Health != api.HealthUp || r.Stale }
 	success := report.Unknown == "" && !slices.ContainsFunc(report.Checks, bad)

@@ -101,7 +101,7 @@ func TestStatusAnswersWithoutTheDirector(t *testing.T) {
 	}
 	defer listener.Close() // never accepts
 	got, _, stderr := haldir("status", "--run-dir", dir)
-	if got != exitProblem || !strings.Contains(stderr, "the director process did not answer within 2s; this host has") {
+	if got != exitProblem || !strings.Contains(stderr, "the director process did not answer within 2s; this host holds") {
 		t.Errorf("exit status %d, %q", got, stderr)
 	}
 }
@@ -114,7 +114,7 @@ func TestStatusWhileTheDirectorIsReplacedAdvisesNoCleanup(t *testing.T) {
 	}
 	defer lock.Close()
 	got, _, stderr := haldir("status", "--run-dir", dir)
-	want := "unknown whether the pair is healthy: " + api.ErrNoDirector.Error()
+	want := "cannot tell whether the pair is healthy: " + api.ErrNoDirector.Error()
 	if got != exitProblem || !strings.Contains(stderr, want) {
 		t.Errorf("exit status %d, %q; want %q", got, stderr, want)
 	}
@@ -154,7 +154,7 @@ func TestReloadReportsItsOutcome(t *testing.T) {
 			result: api.ReloadResult{Errors: []string{"f:1:2: x", "f:3:4: y"}},
 			want:   exitUsage,
 			stderr: "f:1:2: x\nf:3:4: y\n" +
-				"haldir: refused; nothing was changed; the next start will read the files as they are now\n",
+				"haldir: refused; nothing was changed, but the next start will still read these files\n",
 		},
 	}
 	for _, test := range tests {

@@ -54,13 +54,13 @@ func (c *upgradeCommand) run(ctx context.Context) error {
 		return usage(refused)
 	}
 	if err != nil {
-		return err
+		return explainNotRunning(err)
 	}
 	report := daemon.JudgeUpgrade(before, after)
 	silence := report.Silent.Duration().Round(time.Millisecond)
 	text := fmt.Sprintf("now running haldir %s, previously %s\nno adverts for %s; %s kept unchanged\n",
 		report.To, report.From, silence, phrase.Count(report.Adopted, "IPVS object"))
 	unchanged := len(report.Changed) == 0
-	failure := "changed in the meantime: " + strings.Join(report.Changed, "; ")
+	failure := "changed during the upgrade: " + strings.Join(report.Changed, "; ")
 	return c.printResult(report, text, unchanged, failure)
 }
