@@ -51,8 +51,9 @@ func newStatus(out output, release string) *cobra.Command {
 served, by which node, and whether another node could take over right now. Any problems come
 next, followed by the nodes and real servers.
 
-In a large pool, only the servers that need attention are listed, unless you name the
-service or use --all. On a real server, you'll see that host's setup instead.
+The state is read live from the kernel and the running processes. Large pools only list the
+servers that need attention. Give a name or --all for every detail, including trackers, VIPs
+and their announcements. On a real server, you'll see that host's setup instead.
 
 Exit status:
   0  no problems, though the other node's state may be unknown
