@@ -49,7 +49,7 @@ func TestUnconfirmedReloadIsUndone(t *testing.T) {
 	})
 	expect(change, "reload", "--confirm", "1h")
 	m.awaitMaster(func(s api.Status) bool { return s.Config.Until != nil })
-	expect("stays", "confirm")
+	expect("confirmed: keeping the running config", "confirm")
 	expect("the file on disk is unchanged", "rollback")
 	if got := m.addresses(); !slices.Equal(got, before) {
 		t.Errorf("addresses after the rollback %q, want %q", got, before)
