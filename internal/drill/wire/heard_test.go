@@ -74,6 +74,17 @@ func gratuitous(mac [6]byte, address netip.Addr) []byte {
 	return b
 }
 
+func TestAnnouncementBeforeTheFirstAdvertNamesItsNode(t *testing.T) {
+	r := newRecorder(segment("eth0"))
+	stranger := [6]byte{2, 0, 0, 0, 0, 99}
+	r.handlePacket(begin, rawip.EtherARP, mac1, incoming, gratuitous(mac1, vip))
+	r.handlePacket(begin, rawip.EtherARP, stranger, incoming, gratuitous(stranger, vip))
+	r.handlePacket(begin, rawip.EtherIPv4, mac1, incoming, advert(t, lvs1, 150))
+	if first, second := r.moments[0].Node, r.moments[1].Node; first != "lvs1" || second != "02:00:00:00:00:63" {
+		t.Errorf("announced by %s and %s, want lvs1 and the stranger's MAC address", first, second)
+	}
+}
+
 func TestEarRecordsTakeover(t *testing.T) {
 	r := newRecorder(segment("eth0"))
 	at := func(ms int) time.Time { return begin.Add(time.Duration(ms) * time.Millisecond) }
