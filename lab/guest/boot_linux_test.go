@@ -207,7 +207,7 @@ func TestBootTimeout(t *testing.T) {
 	o := guest.Options{BootTimeout: 50 * time.Millisecond}
 	steps := []guest.Step{program(t, "true", nil)}
 	_, err := guest.RunAll(t.Context(), o, steps)
-	if !errors.Is(err, guest.ErrBoot) || !strings.HasPrefix(err.Error(), "guest did not boot within 50ms") {
+	if !errors.Is(err, guest.ErrBoot) || !strings.HasPrefix(err.Error(), "the VM didn't boot within 50ms") {
 		t.Fatalf("RunAll = %v, want ErrBoot and the time", err)
 	}
 	if !strings.Contains(err.Error(), "\nQEMU emulator version ") {

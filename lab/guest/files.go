@@ -18,7 +18,7 @@ type Files map[string]string
 // names. AddProgram finds neither data files nor libraries that a program loads at run time, such as plug-ins.
 func (f Files) AddProgram(name string) error {
 	if err := f.addProgram(name); err != nil {
-		return fmt.Errorf("adding program %s to the guest: %w", name, err)
+		return fmt.Errorf("adding program %s to the VM: %w", name, err)
 	}
 	return nil
 }

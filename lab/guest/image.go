@@ -77,7 +77,7 @@ func newImage(executable string, kernel Kernel, files Files) (image, error) {
 	for _, set := range []Files{baseFiles, files} {
 		for _, guestPath := range slices.Sorted(maps.Keys(set)) {
 			if err := img.add(guestPath, set[guestPath]); err != nil {
-				return nil, fmt.Errorf("adding %s to the guest: %w", guestPath, err)
+				return nil, fmt.Errorf("adding %s to the VM: %w", guestPath, err)
 			}
 		}
 	}

@@ -35,7 +35,7 @@ const supported = runtime.GOOS == "linux" && runtime.GOARCH == "amd64"
 
 // ErrUnprepared means that the guest lacks something that could not be installed. The first line of the message names
 // that, and further lines have the details. Remedy returns the command that helps.
-var ErrUnprepared = errors.New("guest kernel cannot be prepared")
+var ErrUnprepared = errors.New("can't set up the VM")
 
 // Kernel is an unpacked kernel.
 type Kernel struct {
@@ -51,7 +51,7 @@ type Kernel struct {
 func Prepare(ctx context.Context, series string, progress Progress) (Kernel, error) {
 	series = cmp.Or(series, DefaultKernel)
 	if !supported {
-		return Kernel{}, fmt.Errorf("%w: this is %s/%s, but the guest runs x86-64 Linux programs of the host",
+		return Kernel{}, fmt.Errorf("%w: this is %s/%s, but the VM can only run x86-64 Linux binaries",
 			ErrUnprepared, runtime.GOOS, runtime.GOARCH)
 	}
 	unlock := lock(ctx, progress)
@@ -98,7 +98,7 @@ func lock(ctx context.Context, progress Progress) (unlock func()) {
 		return func() {}
 	}
 	announce := sync.OnceFunc(func() {
-		progress.begin("waiting for another process that prepares a guest")
+		progress.begin("waiting for another process that is preparing a VM")
 	})
 	for {
 		err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
@@ -123,7 +123,7 @@ func cacheDir() (string, error) {
 	}
 	dir, err := os.UserCacheDir()
 	if err != nil {
-		return "", fmt.Errorf("finding a directory for the guest's kernel (set %s): %w", CacheVariable, err)
+		return "", fmt.Errorf("finding a directory for the VM's kernel (set %s): %w", CacheVariable, err)
 	}
 	return filepath.Join(dir, "haldir", "guest"), nil
 }
@@ -141,7 +141,7 @@ func openKernel(dir string) (Kernel, error) {
 	}
 	modules, err := onlyFile(filepath.Join(dir, modulesDir, "*"))
 	if err != nil {
-		return Kernel{}, fmt.Errorf("opening the guest's kernel: %w; remove %s", err, dir)
+		return Kernel{}, fmt.Errorf("opening the VM's kernel: %w; remove %s", err, dir)
 	}
 	return Kernel{Release: filepath.Base(modules), Image: image, Modules: modules}, nil
 }
@@ -174,12 +174,12 @@ func fetchKernel(ctx context.Context, cache, series string, progress Progress) e
 		}
 	}
 	if err := os.MkdirAll(cache, 0o755); err != nil {
-		return fmt.Errorf("creating the cache for the guest's kernels (set %s for another directory): %w", CacheVariable, err)
+		return fmt.Errorf("creating the cache for the VM's kernels (set %s for another directory): %w", CacheVariable, err)
 	}
 	removeLeftovers(cache)
 	work, err := os.MkdirTemp(cache, workPrefix)
 	if err != nil {
-		return fmt.Errorf("creating the cache for the guest's kernels: %w", err)
+		return fmt.Errorf("creating the cache for the VM's kernels: %w", err)
 	}
 	defer os.RemoveAll(work)
 
@@ -202,7 +202,7 @@ func fetchKernel(ctx context.Context, cache, series string, progress Progress) e
 		err = cmp.Or(linkErr, renameErr)
 	}
 	if err != nil {
-		return fmt.Errorf("storing the guest's kernel: %w", err)
+		return fmt.Errorf("storing the VM's kernel: %w", err)
 	}
 	return nil
 }

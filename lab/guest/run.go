@@ -67,11 +67,11 @@ type Result = wire.Result
 
 // Errors of Run and RunAll wrap one of these, ErrUnprepared or the context's error.
 var (
-	ErrPanic   = errors.New("guest kernel panicked")
-	ErrBoot    = errors.New("guest did not boot")
+	ErrPanic   = errors.New("the VM's kernel panicked")
+	ErrBoot    = errors.New("the VM didn't boot")
 	ErrHung    = errors.New("guest hung")
-	ErrStopped = errors.New("guest stopped before its work was done")
-	ErrClock   = errors.New("guest's clock is wrong")
+	ErrStopped = errors.New("the VM stopped before its work was done")
+	ErrClock   = errors.New("the VM's clock is wrong")
 )
 
 // Run is like RunAll for one program, that of Options.Args. An error means that the guest failed; the Result shows
@@ -121,13 +121,13 @@ func runAll(ctx context.Context, o Options, steps iter.Seq[Step]) ([]Result, err
 	// A file without a name disappears with this process, no matter how the process ends.
 	initrd, err := os.CreateTemp("", "haldir-guest-")
 	if err != nil {
-		return nil, fmt.Errorf("creating the guest's image: %w", err)
+		return nil, fmt.Errorf("creating the VM's image: %w", err)
 	}
 	defer initrd.Close()
 	removeErr := os.Remove(initrd.Name())
 	packErr := o.pack(initrd, kernel)
 	if err := cmp.Or(removeErr, packErr); err != nil {
-		return nil, fmt.Errorf("creating the guest's image: %w", err)
+		return nil, fmt.Errorf("creating the VM's image: %w", err)
 	}
 
 	bootDeadline := sync.OnceValue(func() time.Time { return time.Now().Add(o.BootTimeout) })
@@ -192,10 +192,10 @@ func (o Options) pack(initrd *os.File, kernel Kernel) error {
 	}
 	files := Files{}
 	maps.Copy(files, o.Files)
-	if err := files.AddProgram("modprobe"); err != nil { // the guest's kernel and its init call it
+	if err := files.AddProgram("modprobe"); err != nil { // the VM's kernel and its init call it
 		return err
 	}
-	o.Progress.begin("packing the guest's files")
+	o.Progress.begin("packing the VM's files")
 	img, err := newImage(executable, kernel, files)
 	if err != nil {
 		return err

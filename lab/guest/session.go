@@ -54,7 +54,7 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 		return s.results, nil
 	}
 	if parent.Err() != nil {
-		return s.results, fmt.Errorf("running the guest: %w", context.Cause(parent))
+		return s.results, fmt.Errorf("running the VM: %w", context.Cause(parent))
 	}
 	cause := cmp.Or(context.Cause(ctx), err)
 	return s.results, fmt.Errorf("%w\n%s", m.explain(cause, s.ready), qemuVersion(parent))

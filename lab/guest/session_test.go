@@ -152,14 +152,14 @@ func TestExplainNamesTheReasonAndQuotesTheLog(t *testing.T) {
 			err:   io.EOF,
 			ready: true,
 			want:  ErrPanic,
-			text:  "guest kernel panicked: sysrq triggered crash",
+			text:  "the VM's kernel panicked: sysrq triggered crash",
 		},
 		"QEMU ended": {
 			log:   "",
 			err:   io.EOF,
 			ready: false,
 			want:  ErrBoot,
-			text:  "guest did not boot: QEMU ended",
+			text:  "the VM didn't boot: QEMU ended",
 		},
 		"stopped": {
 			log:   "last\n",
