@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
@@ -16,6 +18,7 @@ import (
 type outcome struct {
 	scene
 	maxLate   time.Duration // see demo.maxLate
+	interval  time.Duration // between two requests
 	requests  traffic.Report
 	downloads report.Lasting
 	status    string // the first line of haldir status on the master
@@ -29,21 +32,84 @@ func (o outcome) disturbance() (sum time.Duration) {
 	return sum
 }
 
-// noticed describes what the scene cost the client.
-func (o outcome) noticed() string {
+// noticed describes what the scene cost the client, and whether that was expected. It returns lines.
+func (o outcome) noticed() []string {
 	requests := fmt.Sprintf("all %d requests answered", o.requests.Answered)
 	if lost := o.requests.Failed(); lost > 0 {
-		requests = fmt.Sprintf("%s lost within %s", phrase.Count(int(lost), "request"), formatOutage(o.disturbance()))
+		outage := "an outage"
+		if o.partial() {
+			outage = "a partial outage"
+		}
+		requests = fmt.Sprintf("%s lost in %s of %s", phrase.Count(int(lost), "request"), outage, o.outage())
 	}
-	downloads := fmt.Sprintf("all %d downloads continue", o.downloads.Kept)
-	if n := o.downloads; n.Kept < n.Opened {
-		downloads = fmt.Sprintf("%d of %d downloads broken", n.Opened-n.Kept, n.Opened)
+	downloads := fmt.Sprintf("all %d downloads kept going", o.downloads.Kept)
+	if o.broken() > 0 {
+		downloads = fmt.Sprintf("%d of %d downloads broke", o.broken(), o.downloads.Opened)
 	}
-	text := requests + ", " + downloads
-	if o.problem() != "" && o.machineBusy() {
-		text += fmt.Sprintf(" (the machine was busy: the client itself was %s late)", formatOutage(o.requests.Lateness.P99))
+
+	onRequests, onDownloads := o.judgeRequests(), o.judgeDownloads()
+	if onDownloads.Loss != report.NoLoss {
+		downloads += fmt.Sprintf(" (%s: %s)", onDownloads.Loss, onDownloads.Why)
 	}
-	return text
+	switch {
+	case onRequests.Loss != report.NoLoss:
+		return []string{requests, fmt.Sprintf("(%s: %s)", onRequests.Loss, onRequests.Why), downloads}
+	case onDownloads.Loss != report.NoLoss:
+		return []string{requests, downloads}
+	}
+	return []string{requests + ", " + downloads}
+}
+
+// outage formats the disturbance. It's an upper bound, because it runs from one answered request to the next.
+func (o outcome) outage() string {
+	if o.disturbance() == 0 {
+		return "none"
+	}
+	return "at most " + formatOutage(o.disturbance())
+}
+
+// partial reports whether some requests were still answered during the disturbance.
+func (o outcome) partial() bool {
+	return slices.ContainsFunc(o.requests.Episodes, func(e traffic.Episode) bool { return e.Answered > 0 })
+}
+
+// broken returns how many downloads didn't survive the scene.
+func (o outcome) broken() int { return o.downloads.Opened - o.downloads.Kept }
+
+// judgeRequests compares the lost requests with what the scene expects.
+func (o outcome) judgeRequests() report.Remark {
+	const takeoverTime = 100 * time.Millisecond // to act once the timers have expired
+	explained := o.timers + takeoverTime + 2*o.interval
+	switch {
+	case o.problem() != "" && o.machineBusy():
+		why := fmt.Sprintf("this machine was so busy that the client ran %s late", formatOutage(o.requests.Lateness.P99))
+		return report.Remark{Loss: report.Tolerated, Why: why}
+	case o.problem() != "":
+		return report.Remark{Loss: report.Unexpected, Why: o.problem()}
+	case o.requests.Failed() == 0:
+		return report.Remark{Loss: report.NoLoss}
+	case o.disturbance() > explained:
+		why := fmt.Sprintf("the timers explain %s, and the demo allows %v more", formatOutage(o.timers), demoAllowance)
+		return report.Remark{Loss: report.Tolerated, Why: why}
+	}
+	return report.Remark{Loss: report.Expected, Why: o.whyOutage}
+}
+
+// judgeDownloads compares the broken downloads with what the scene expects.
+func (o outcome) judgeDownloads() report.Remark {
+	share := o.downloads.Opened // of the server that dies
+	if o.pool > 0 {
+		share = (share + o.pool - 1) / o.pool
+	}
+	switch {
+	case o.broken() == 0:
+		return report.Remark{Loss: report.NoLoss}
+	case !o.breaksDownloads:
+		return report.Remark{Loss: report.Unexpected, Why: "every download should have survived"}
+	case o.broken() > share:
+		return report.Remark{Loss: report.Tolerated, Why: "more downloads broke than one server's share"}
+	}
+	return report.Remark{Loss: report.Expected, Why: o.whyBroken}
 }
 
 // problem describes the unexpected result of the requests. It returns an empty string if there is none.
@@ -84,22 +150,21 @@ func judge(outcomes []outcome) error {
 	if len(faults) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the cluster did not behave as expected: %w", errors.Join(faults...))
+	return fmt.Errorf("the cluster didn't behave as expected: %w", errors.Join(faults...))
 }
 
 // row returns the outcome as the table and the web page show it.
 func (o outcome) row() report.Scene {
-	within := "-"
-	if o.disturbance() > 0 {
-		within = formatOutage(o.disturbance())
-	}
 	return report.Scene{
-		Title:  o.title,
-		Story:  o.story,
-		Status: o.status,
-		Lost:   fmt.Sprintf("%d of %d", o.requests.Failed(), o.requests.Sent),
-		Within: within,
-		Broken: fmt.Sprintf("%d of %d", o.downloads.Opened-o.downloads.Kept, o.downloads.Opened),
+		Title:     o.title,
+		Story:     o.story,
+		Status:    o.status,
+		Lost:      fmt.Sprintf("%d of %d", o.requests.Failed(), o.requests.Sent),
+		Outage:    o.outage(),
+		Partial:   o.partial(),
+		Broken:    fmt.Sprintf("%d of %d", o.broken(), o.downloads.Opened),
+		Requests:  o.judgeRequests(),
+		Downloads: o.judgeDownloads(),
 	}
 }
 
@@ -110,9 +175,9 @@ func (d *demo) report(ctx context.Context, outcomes []outcome) (report.Report, e
 	})
 	requests := slicesx.Map(outcomes, func(o outcome) traffic.Report { return o.requests })
 	result, err := d.recorder.finish(ctx, requests)
-	result.Demo = report.Demo{Part: "One address", InGuest: d.inGuest, Scenes: slicesx.Map(outcomes, outcome.row)}
+	result.Demo = report.Demo{Part: "Failover", InGuest: d.inGuest, Scenes: slicesx.Map(outcomes, outcome.row)}
 	if d.Spec.balances() {
-		result.Demo.Part = "Balancing"
+		result.Demo.Part = "Load balancing"
 	}
 	if fault := judge(outcomes); fault != nil { // the report itself has only one budget for all scenes
 		result.Result = report.Failed
@@ -123,19 +188,26 @@ func (d *demo) report(ctx context.Context, outcomes []outcome) (report.Report, e
 
 // DemoTable formats the reports of demonstrations as one table of what each scene cost the client.
 func DemoTable(parts ...report.Report) string {
-	rows := [][]string{{"part", "scene", "lost requests", "within", "broken downloads"}}
-	footnote := ""
+	rows := [][]string{{"step", "lost requests", "outage", "broken downloads", "losses"}}
 	for _, part := range parts {
-		name := part.Demo.Part
-		mark := ""
-		if part.Demo.InGuest {
-			mark = " *"
-			footnote = "  * In an emulated guest, by its own clock.\n"
-		}
 		for _, s := range part.Demo.Scenes {
-			rows = append(rows, []string{name, s.Title + mark, s.Lost, s.Within, s.Broken})
-			name = ""
+			rows = append(rows, []string{s.Title, s.Lost, s.Outage, s.Broken, s.Loss().String()})
 		}
 	}
-	return table(rows) + footnote
+	lines := slices.Collect(strings.Lines(table(rows)))
+
+	// Each part gets a heading between the rows, where it doesn't widen a column.
+	next := 2 // below the column names and their rule
+	for _, part := range parts {
+		heading := part.Demo.Part
+		if part.Demo.InGuest {
+			heading += " (in an emulated VM, timed by the VM's clock)"
+		}
+		if len(parts) > 1 || part.Demo.InGuest {
+			lines = slices.Insert(lines, next, heading+"\n")
+			next++
+		}
+		next += len(part.Demo.Scenes)
+	}
+	return strings.Join(lines, "")
 }

@@ -20,8 +20,14 @@ type scene struct {
 	servers []string
 	// timers is how long the cluster takes to notice the fault. If it is zero, no request may fail.
 	timers time.Duration
+	// whyOutage says why requests fail during that time.
+	whyOutage string
 	// breaksDownloads is set if the downloads' own server dies. Otherwise all of them must continue.
 	breaksDownloads bool
+	// whyBroken says why they break.
+	whyBroken string
+	// pool is how many real servers share the downloads when one of them dies. It's zero in all other scenes.
+	pool int
 	// leavesNoBackup is set if a director is still down at the end.
 	leavesNoBackup bool
 }
@@ -55,8 +61,8 @@ func (s Spec) answering(master string) []string {
 
 func (s Spec) handover() scene {
 	return scene{
-		title:   "A planned handover",
-		story:   `"haldir failover" moves the address. d2 relays downloads.`,
+		title:   "Planned handover",
+		story:   `"haldir failover" moves the VIP. Downloads finish on d1.`,
 		step:    Step{Do: "failover", Node: "d1"},
 		master:  "d2",
 		servers: s.answering("d2"),
@@ -65,8 +71,8 @@ func (s Spec) handover() scene {
 
 func (s Spec) handoverBack() scene {
 	return scene{
-		title:   "A handover back",
-		story:   `"haldir failback" returns the address to d1.`,
+		title:   "Handover back",
+		story:   `"haldir failback" moves the VIP back to d1.`,
 		step:    Step{Do: "failback", Node: "d1"},
 		master:  "d1",
 		servers: s.answering("d1"),
@@ -81,38 +87,45 @@ func (s Spec) demoPause() time.Duration {
 
 func (s Spec) masterPauses() scene {
 	return scene{
-		title:   "The master pauses",
-		story:   fmt.Sprintf("d1 freezes for %g s, as in a snapshot. d2 stands in.", s.demoPause().Seconds()),
-		step:    Step{Do: "freeze", Node: "d1"},
-		freeze:  s.demoPause(),
-		master:  "d1",
-		servers: s.answering("d1"),
-		timers:  s.MasterDown(),
+		title:     "Master freezes",
+		story:     fmt.Sprintf("d1 stalls for %g s, as in a VM snapshot, and d2 fills in.", s.demoPause().Seconds()),
+		step:      Step{Do: "freeze", Node: "d1"},
+		freeze:    s.demoPause(),
+		master:    "d1",
+		servers:   s.answering("d1"),
+		timers:    s.MasterDown(),
+		whyOutage: s.whyTakeoverWaits(),
 	}
 }
 
+func (s Spec) whyTakeoverWaits() string {
+	return fmt.Sprintf("d2 needs up to %s to notice that d1 is silent", formatOutage(s.MasterDown()))
+}
+
 func (s Spec) masterCrashes() scene {
-	story := "its downloads die with it. d2 notices, and takes over."
+	story := "d1 dies without warning, and d2 takes over."
 	if s.balances() {
-		story = "d2 takes over, with a synchronised copy of the connections."
+		story = "d2 takes over with a synced copy of d1's connection table."
 	}
 	return scene{
-		title:           "The master crashes",
+		title:           "Master crashes",
 		story:           story,
 		step:            Step{Do: "crash", Node: "d1"},
 		needsSync:       s.balances(),
 		master:          "d2",
 		servers:         s.answering("d2"),
 		timers:          s.MasterDown(),
+		whyOutage:       s.whyTakeoverWaits(),
 		breaksDownloads: !s.balances(),
+		whyBroken:       "d1 was serving them",
 		leavesNoBackup:  true,
 	}
 }
 
 func (s Spec) masterReturns() scene {
 	return scene{
-		title:   "The master returns",
-		story:   "d1 boots, and takes the address back.",
+		title:   "Master returns",
+		story:   "d1 boots and takes the VIP back.",
 		step:    Step{Do: "reboot", Node: "d1"},
 		master:  "d1",
 		servers: s.answering("d1"),
@@ -122,21 +135,24 @@ func (s Spec) masterReturns() scene {
 func (s Spec) serverDies() scene {
 	servers := s.nodeNames(KindReal)
 	return scene{
-		title:           "A real server dies",
-		story:           "its downloads die with it, and the health check drops it.",
+		title:           "Real server dies",
+		story:           servers[0] + " stops answering, so haldir takes it out of rotation.",
 		step:            Step{Do: "silence", Node: servers[0]},
 		master:          "d1",
 		servers:         servers[1:],
 		timers:          s.RemovalFloor(),
+		whyOutage:       fmt.Sprintf("health checks need up to %s to notice", formatOutage(s.RemovalFloor())),
 		breaksDownloads: true,
+		whyBroken:       servers[0] + " was serving them",
+		pool:            len(servers),
 	}
 }
 
 func (s Spec) serverReturns() scene {
 	servers := s.nodeNames(KindReal)
 	return scene{
-		title:   "That server returns",
-		story:   "it passes its checks, and gets requests again.",
+		title:   "Server returns",
+		story:   servers[0] + " passes its health checks and gets traffic again.",
 		step:    Step{Do: "restore", Node: servers[0]},
 		master:  "d1",
 		servers: servers,

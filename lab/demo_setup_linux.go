@@ -16,13 +16,13 @@ import (
 // introduce prints the title, and what the cluster is for.
 func (d *demo) introduce(kernel string) {
 	d.say("== %s ==", d.Spec.title())
-	d.say("Each machine is a network namespace%s.", phrase.IfSet(" on %s", kernel))
+	d.say("Nodes d1 and d2 run haldir%s.", phrase.IfSet(" on %s", kernel))
 	if d.Spec.balances() {
-		d.say("The directors d1 and d2 share %s. The master balances its traffic.", d.Spec.VIP())
+		d.say("The master (d1) holds the virtual IP (VIP), %s, and spreads its", d.Spec.VIP())
+		d.say("traffic over the backends, which are called real servers.")
 	} else {
-		d.say("d1 and d2 run a server and haldir. The master, now d1, has %s.", d.Spec.VIP())
+		d.say("Both run a small server, but only the master (d1) holds the VIP, %s.", d.Spec.VIP())
 	}
-	d.say("The backup takes over if the master is silent for %s.", formatOutage(d.Spec.MasterDown()))
 }
 
 // start starts all machines, and waits until d1 serves and the pair is healthy.
@@ -50,10 +50,10 @@ func (n *Node) favour() {
 
 // realServerSetups describes the real servers in each forwarding mode.
 var realServerSetups = map[string]string{
-	ForwardDR:   `"haldir realserver apply" has set up the real servers: they reply directly.`,
-	ForwardTUN:  `"haldir realserver apply" has set up the real servers: each has a tunnel.`,
-	ForwardNAT:  `"haldir realserver apply" has set up the real servers: the pair is the gateway.`,
-	ForwardSNAT: "The real servers need no setup, because they reply to the virtual address.",
+	ForwardDR:   `"haldir realserver apply" has set them up to reply directly to the client.`,
+	ForwardTUN:  `"haldir realserver apply" has set up a tunnel on each of them.`,
+	ForwardNAT:  `"haldir realserver apply" has set them up to use the pair as their gateway.`,
+	ForwardSNAT: "They need no setup, because they send their replies to the VIP.",
 }
 
 // showBalancing prints the setup of the real servers and the master's IPVS table, if the cluster balances.
@@ -71,10 +71,10 @@ func (d *demo) showBalancing(ctx context.Context) error {
 		return fmt.Errorf("reading the IPVS table of d1: %w", err)
 	}
 	d.say("%s", realServerSetups[d.Spec.Lab.Forward])
-	d.say("They have passed their health checks, so the IPVS table in d1's kernel has:")
+	d.say("They've passed their health checks, so d1's kernel now forwards like this:")
 	for _, s := range services {
 		servers := slicesx.Map(s.Dests, func(dest ipvsctl.LiveDest) string { return dest.Key.String() })
-		d.say("    %s  %s  ->  %s", s.Key, s.Scheduler, strings.Join(servers, ", "))
+		d.say("    %s  ->  %s", s.Key, strings.Join(servers, ", "))
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func (d *demo) startTraffic(ctx context.Context) (err error) {
 	if d.client, err = d.StartClient(ctx, d.recorder.tick); err != nil {
 		return err
 	}
-	d.say("A client sends %s a second, and starts %d downloads per scene.\n",
+	d.say("A client sends %s per second and starts %d downloads per step.\n",
 		phrase.Count(d.Spec.Client.UDP, "UDP request"), demoDownloads)
 	return d.client.Until(ctx, "udp", "an answer", func(t traffic.Tick) bool { return t.Good() > 0 })
 }

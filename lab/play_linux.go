@@ -43,8 +43,7 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, cluster.Close()) }()
-	say("%d directors, %d real servers, forwarding by %s, an advert every %v",
-		o.Spec.Lab.Directors, o.Spec.Lab.RealServers, o.Spec.Lab.Forward, o.Spec.Lab.Interval)
+	say("%s. The advert interval is %v.", o.Spec.title(), o.Spec.Lab.Interval)
 
 	recorder, err := cluster.record(o.HTML)
 	if err != nil {
@@ -57,7 +56,7 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 	}
 	recorder.begin(ctx)
 	master := cluster.Nodes(KindDirector)[0]
-	say("%s is master; the client sends %d UDP requests and %d TCP connections a second to %s",
+	say("%s is master. Each second, the client sends %d UDP requests and opens %d TCP connections to %s.",
 		master.Name, o.Spec.Client.UDP, o.Spec.Client.TCP, o.Spec.VIP())
 
 	const quiet = "before the first step"
@@ -71,7 +70,7 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 	for i, step := range o.Spec.Steps {
 		phase := fmt.Sprintf("%d %s", i+1, step)
 		phases = append(phases, phase)
-		say("%s, then %v of watching", step, step.span())
+		say("Step %d: %s, then watch for %v.", i+1, step, step.span())
 		if err := client.Mark(ctx, phase); err != nil {
 			return err
 		}
@@ -181,7 +180,7 @@ func (c *Cluster) do(ctx context.Context, s Step) error {
 
 // reportTable formats the results of the requests.
 func reportTable(reports []traffic.Report, phases []string) string {
-	rows := [][]string{{"step", "stream", "sent", "answered", "lost", "refused", "reset", "longest gap", "answered by"}}
+	rows := [][]string{{"step", "stream", "sent", "answered", "lost", "refused", "reset", "outage (at most)", "answered by"}}
 	for _, phase := range phases {
 		for _, stream := range []string{"udp", "tcp"} {
 			r, ok := Find(reports, stream, phase)

@@ -63,7 +63,7 @@ func (c *Cluster) record(wanted bool) (*recorder, error) {
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("listening to the directors: %w", err)
+		return nil, fmt.Errorf("capturing the nodes' packets: %w", err)
 	}
 	return r, nil
 }
@@ -79,7 +79,7 @@ func (r *recorder) begin(ctx context.Context) {
 		From:     now,
 		Fault:    report.Fault{Name: "lab"},
 		Before:   r.cluster.states(ctx),
-		Untested: []string{"Real networks, machines and clients: every part of the lab is on one machine."},
+		Untested: []string{"Real networks, hosts and clients. The whole lab runs on one machine."},
 	}
 }
 
@@ -154,8 +154,8 @@ func (r *recorder) finish(ctx context.Context, reports []traffic.Report) (report
 
 	spec := r.cluster.Spec
 	steps := slicesx.Map(r.steps, Step.String)
-	r.report.Fault.Text = "In turn: " + strings.Join(steps, ", ") + "."
-	r.report.Announced.Text = fmt.Sprintf("No answer for up to %s, by the timers.",
+	r.report.Fault.Text = "These steps, in order: " + strings.Join(steps, ", ") + "."
+	r.report.Announced.Text = fmt.Sprintf("An outage of up to %s, according to the timers.",
 		report.Duration(r.report.Announced.Outage))
 	r.report.To = time.Now()
 	r.report.After = r.cluster.states(ctx)
@@ -169,7 +169,7 @@ func (r *recorder) finish(ctx context.Context, reports []traffic.Report) (report
 		stream := r.stream(cfg, reports)
 		r.report.Clients.Streams = append(r.report.Clients.Streams, stream)
 		if stream.Late > api.MillisecondsOf(spec.Lab.Interval) {
-			busy = fmt.Sprintf("This machine was too busy: the client itself was %s late.", report.Duration(stream.Late))
+			busy = fmt.Sprintf("This machine was too busy: the client itself ran %s late.", report.Duration(stream.Late))
 		}
 	}
 

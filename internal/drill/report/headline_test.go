@@ -8,8 +8,8 @@ import (
 
 func TestHeadlineNamesTheTimersIfTheBudgetIsFarAboveThem(t *testing.T) {
 	for budget, want := range map[api.Milliseconds]string{
-		700:  "of 700 ms allowed",
-		1361: "of 1361 ms allowed, 361 ms of them for the timers",
+		700:  "(limit: 700 ms)",
+		1361: "(limit: 1361 ms, of which the timers account for 361 ms)",
 	} {
 		r := sample()
 		r.Budget.MaxOutage = budget

@@ -89,7 +89,7 @@ func TestHTMLIsSelfContained(t *testing.T) {
 					t.Errorf("the page has %q", bad)
 				}
 			}
-			if !strings.Contains(page.String(), withNonBreakingUnits(r.Reason)) {
+			if !strings.Contains(page.String(), withNonBreakingUnits(r.displayed().Reason)) {
 				t.Errorf("the page lacks the reason %q", r.Reason)
 			}
 			checkBalanced(t, page.String())
@@ -129,7 +129,7 @@ func TestPageOfALabHasAllParts(t *testing.T) {
 	if n := strings.Count(text, "<summary>Timeline</summary>"); n != 2 {
 		t.Errorf("%d folded timelines, want 2", n)
 	}
-	if strings.Contains(text, "Drill") {
+	if strings.Contains(strings.ToLower(text), "drill on") || strings.Contains(text, "Drill") {
 		t.Error("the page calls a lab a drill")
 	}
 	checkBalanced(t, text)

@@ -11,7 +11,7 @@ func TestTextFitsATerminal(t *testing.T) {
 	for name, r := range samples() {
 		text := r.Text()
 		unwrapped := strings.Join(strings.Fields(text), " ")
-		if !strings.Contains(unwrapped, r.Reason) {
+		if !strings.Contains(unwrapped, r.displayed().Reason) {
 			t.Errorf("%s: the text lacks the reason %q:\n%s", name, r.Reason, text)
 		}
 		for line := range strings.Lines(text) {
