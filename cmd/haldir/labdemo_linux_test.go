@@ -34,7 +34,7 @@ func TestDemonstrationWithoutAGuestEndsAfterItsFirstPart(t *testing.T) {
 		t.Errorf("the demonstration failed: %v", err)
 	}
 	const want = "lab demo --forward dr   # on Debian"
-	hasFirstPart := strings.Contains(string(out), "One address  A planned handover")
+	hasFirstPart := strings.Contains(string(out), "\n  Planned handover  0 of ")
 	if !hasFirstPart || strings.Count(string(out), want) != 1 {
 		t.Errorf("the output lacks the first part, or one line with %q:\n%s", want, out)
 	}
@@ -42,7 +42,7 @@ func TestDemonstrationWithoutAGuestEndsAfterItsFirstPart(t *testing.T) {
 		t.Errorf("the output lacks the page and the next step, or has escape codes:\n%q", out)
 	}
 	text, err := os.ReadFile(page)
-	if err != nil || !strings.Contains(string(text), "<title>2 machines with one address: ") {
+	if err != nil || !strings.Contains(string(text), "<title>Failover: 2 nodes share a virtual IP (VIP): ") {
 		t.Errorf("the page lacks its title: %v", err)
 	}
 }
@@ -60,7 +60,7 @@ func TestDemonstrationWithoutRightsSaysWhyItNeedsAGuest(t *testing.T) {
 	})
 	testenv.Must(t, err)
 	wanted := []string{
-		"in an emulated guest, because", "unshare: operation not permitted", "\nTo run the lab: /proc/self/exe lab demo ",
+		"an emulated VM (QEMU), because", "unshare: operation not permitted", "\nTo run the lab: /proc/self/exe lab demo ",
 	}
 	for _, want := range wanted {
 		if !strings.Contains(string(out), want) {

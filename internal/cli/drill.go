@@ -50,12 +50,14 @@ type drillCommand struct {
 func newDrill(out output, release string) *cobra.Command {
 	cmd := newFault(out, release, drill.Faults[0])
 	cmd.Use = "drill"
-	cmd.Short = "Rehearse a failure on this pair, and measure what clients notice"
-	cmd.Long = `Cause a failure on a pair in service, and measure what clients notice. If you do not name
-a fault, this node hands over and then takes its virtual routers back.
+	cmd.Short = "Rehearse a failure and measure what clients notice"
+	cmd.Long = `Rehearse a failure on a live pair and measure what clients notice. If you don't name a
+fault, this node hands its VIPs over to the other node and then takes them back.
 
 ` + aboutDrills
-	cmd.Example = "  haldir drill --dry-run\n  haldir drill\n  haldir drill node --max-outage 400ms"
+	cmd.Example = `  haldir drill --ask http://192.0.2.100/ --dry-run
+  haldir drill --ask http://192.0.2.100/
+  haldir drill node --max-outage 400ms`
 	for _, f := range drill.Faults {
 		cmd.AddCommand(newFault(out, release, f))
 	}
@@ -63,11 +65,12 @@ a fault, this node hands over and then takes its virtual routers back.
 	return cmd
 }
 
-const aboutDrills = `A drill starts only if the pair is healthy, a probe measures from the side of the clients,
-and you confirm. First it shows what clients may notice. A separate process ends the fault
-when its time is over, even if this command dies or the terminal closes.
+const aboutDrills = `A drill only runs on a healthy pair. It shows you the plan, asks you to start a probe
+on a client, and waits for your confirmation. The fault ends on time even if this
+command is killed or you lose your session. See docs/drills.md for a walkthrough.
 
-Exit status 0: passed. 1: failed. 2: refused, nothing was done. 3: not measured.`
+Exit status: 0 if the drill passed, 1 if it failed, 2 if it was refused and nothing
+happened, 3 if it couldn't be measured.`
 
 func newFault(out output, release string, f drill.Fault) *cobra.Command {
 	c := &drillCommand{
@@ -77,7 +80,7 @@ func newFault(out output, release string, f drill.Fault) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     strings.TrimSpace(f.Name + " " + f.Aim),
 		Short:   f.Short,
-		Long:    f.What + "\n\n" + aboutDrills,
+		Long:    f.Help + "\n\n" + aboutDrills,
 		Example: "  haldir drill " + f.Name + " --dry-run\n  haldir drill " + f.Name,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.request.Target = args
@@ -94,24 +97,23 @@ func newFault(out output, release string, f drill.Fault) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.DurationVar(&c.request.Lasts, "for", 0,
-		"end the fault after this time (default: some seconds, depending on the timers)")
-	flags.StringVar(&c.request.Reason, "reason", "", "reason to show in the report")
-	flags.BoolVarP(&c.yes, "yes", "y", false, "start without asking for confirmation")
-	flags.BoolVar(&c.dryRun, "dry-run", false, "show the plan without doing anything")
-	flags.BoolVar(&c.request.NoProbe, "no-probe", false, "do not measure; such a drill cannot pass")
+		"how long the fault lasts (default: 5s plus twice the failover time)")
+	flags.StringVar(&c.request.Reason, "reason", "", "why you're running the drill, for the report")
+	flags.BoolVarP(&c.yes, "yes", "y", false, "don't ask for confirmation")
+	flags.BoolVar(&c.dryRun, "dry-run", false, "only show the plan")
+	flags.BoolVar(&c.request.NoProbe, "no-probe", false, "run without a probe; nothing is measured, so the drill can't pass")
 	flags.StringArrayVar(&c.request.Ask, "ask", nil,
-		"send requests to this URL, such as http://192.0.2.100/up (default: to each service, like its health checks)")
+		"URL for the probe to request, such as http://192.0.2.100/up (default: each service, as in its health check)")
 	flags.IntVar(&c.request.Rate, "rate", 200,
-		fmt.Sprintf("requests per second to all services together, 1 to %d", probe.MaxRate))
-	flags.IntVar(&c.request.Lasting, "lasting", 5, "connections to keep open to each TCP service")
+		fmt.Sprintf("total requests per second, 1 to %d", probe.MaxRate))
+	flags.IntVar(&c.request.Lasting, "lasting", 5, "long-lived connections to hold open to each TCP service")
 	flags.DurationVar(&c.maxOutage, "max-outage", 0,
-		"fail if clients get no answer for longer than this (default: depends on the timers)")
+		"fail if an outage lasts longer than this (default: based on the timers)")
 	flags.Uint64Var(&c.maxLost, "max-lost", 0,
-		"fail if more requests than this get no good answer "+
-			"(default: as many as are sent during the longest allowed outage)")
-	flags.StringVar(&c.between, "between", "", "run only at this time of day, such as 10:00-16:00")
+		"fail if more requests than this are lost (default: as many as are sent during --max-outage)")
+	flags.StringVar(&c.between, "between", "", "only run during these hours, such as 10:00-16:00")
 	flags.StringSliceVar(&c.notOn, "not-on", nil,
-		"do not run on these days, such as 2030-12-24 or 2030-12-20..2031-01-06")
+		"skip the drill on these days, such as 2030-12-24 or 2030-12-20..2031-01-06")
 	return withFlags(cmd, c.addSocket, c.addStateDir, c.addJSON)
 }
 
@@ -134,7 +136,7 @@ func (c *drillCommand) run(ctx context.Context, hasFor bool) error {
 		return usage(err)
 	}
 	if why := window.Closed(time.Now()); why != "" {
-		fmt.Fprintf(c.stderr, "haldir: no drill: %s\n", why)
+		fmt.Fprintf(c.stderr, "haldir: drill skipped: %s\n", why)
 		return nil
 	}
 
@@ -154,7 +156,7 @@ func (c *drillCommand) run(ctx context.Context, hasFor bool) error {
 	}
 
 	if !c.yes && !isTerminalFile(os.Stdin) {
-		return refusedDrill(errors.New("no terminal to ask for confirmation: use --yes, or --dry-run to see only the plan"))
+		return refusedDrill(errors.New("can't ask for confirmation without a terminal: use --yes, or --dry-run for the plan"))
 	}
 	if measured {
 		server, err := c.awaitProbe(ctx, planned.Status, c.yes)
@@ -165,7 +167,7 @@ func (c *drillCommand) run(ctx context.Context, hasFor bool) error {
 		planned.Probe = server
 	}
 	if !c.yes {
-		if err := c.confirm(ctx, "Start?"); err != nil {
+		if err := c.confirm(ctx, "Start the drill?"); err != nil {
 			return refusedDrill(err)
 		}
 	}
@@ -179,7 +181,7 @@ func (c *drillCommand) run(ctx context.Context, hasFor bool) error {
 	return c.runDrill(ctx, current.Drill)
 }
 
-func refusedDrill(err error) error { return usagef("no drill: %w", err) }
+func refusedDrill(err error) error { return usagef("drill not started: %w", err) }
 
 // runDrill runs a drill, then saves and prints its report.
 func (c *drillCommand) runDrill(ctx context.Context, d drill.Drill) error {
@@ -201,7 +203,8 @@ func (c *drillCommand) runDrill(ctx context.Context, d drill.Drill) error {
 		server.Conclude(context.WithoutCancel(ctx), probe.Conclusion{Result: r.Result, Reason: r.Reason})
 	}
 
-	text := r.Summary() + "\nFor the timeline and the measurements, run haldir drill report.\n"
+	fmt.Fprintln(c.stderr) // sets the result off from the progress lines
+	text := r.Summary() + "\nRun haldir drill report for the timeline and all measurements.\n"
 	failed := r.Result == report.Failed
 	if err := c.print(r, text, !failed); err != nil {
 		return err
@@ -228,7 +231,7 @@ func (c *drillCommand) confirm(ctx context.Context, question string) error {
 	case <-ctx.Done():
 		fmt.Fprintln(c.stderr)
 	}
-	return errors.New("not confirmed")
+	return errors.New("you didn't confirm it")
 }
 
 // operator returns the user who runs this command.
@@ -270,14 +273,15 @@ func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, unatte
 	if c.runDir != defaultRunDir {
 		runDir = " --run-dir " + c.runDir
 	}
-	fmt.Fprintf(c.stderr, "\nStart the probe on a client, or on the other node if you have none:\n\n"+
+	fmt.Fprintf(c.stderr, "\nA probe measures what clients notice. Run it on a client or, failing that, on\n"+
+		"the other node:\n\n"+
 		"    haldir drill probe %s --key %s%s\n\n",
 		address, key, runDir)
 
 	if unattended {
 		var cancel context.CancelFunc
 		noProbe := fmt.Errorf("no probe connected within %v%s",
-			arrivalTimeout, phrase.Remedyf("start it, and let the firewall accept TCP port %d", probe.Port))
+			arrivalTimeout, phrase.Remedyf("start it, and open TCP port %d in this node's firewall", probe.Port))
 		ctx, cancel = context.WithTimeoutCause(ctx, arrivalTimeout, noProbe)
 		defer cancel()
 	}

@@ -29,7 +29,7 @@ func newDrillGuard(out output) *cobra.Command {
 	c := &drillStateCommand{output: out}
 	cmd := &cobra.Command{
 		Use:    guardCommand,
-		Short:  "The process that causes a fault and ends it, started by haldir drill",
+		Short:  "Cause a fault and end it on time (started by haldir drill)",
 		Hidden: true,
 		RunE: func(*cobra.Command, []string) error {
 			signal.Ignore(syscall.SIGPIPE, syscall.SIGHUP)
@@ -52,9 +52,11 @@ func newDrillRestore(out output) *cobra.Command {
 	c := &drillStateCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   daemon.RestoreCommand,
-		Short: "End the fault of a drill whose processes were killed",
-		Long: `End the fault of a drill whose processes were all killed, and record that in its report.
-Nothing happens if there is no such fault. haldir does the same whenever it starts.`,
+		Short: "Clean up after a drill that was killed",
+		Long: `Clean up after a drill whose processes were all killed. This ends the fault it left
+behind, if there is one, and notes that in the drill's report.
+
+You rarely need this command, because haldir does the same whenever it starts.`,
 		Example: "  haldir drill restore",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := privilege.Check(); err != nil {
@@ -65,10 +67,10 @@ Nothing happens if there is no such fault. haldir does the same whenever it star
 			case err != nil:
 				return err
 			case left.Fault == "":
-				fmt.Fprintln(c.stdout, "no fault of a drill is left")
+				fmt.Fprintln(c.stdout, "nothing to restore: no drill has left a fault behind")
 			default:
 				began := left.Began.Local().Format(time.DateTime)
-				fmt.Fprintf(c.stdout, "ended the fault of the drill %s of %s\n", left.Fault, began)
+				fmt.Fprintf(c.stdout, "ended the fault left by the %s drill from %s\n", left.Fault, began)
 			}
 			return nil
 		},

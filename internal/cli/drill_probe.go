@@ -32,21 +32,19 @@ func newDrillProbe(out output) *cobra.Command {
 	c := &probeCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "probe ADDRESS",
-		Short: "Measure a drill, or a service, from the side of the clients",
-		Long: `Send requests to services at an even pace and record what became of each: answered by which
-server, lost, refused, reset or wrong. Run the probe on a client, or on the other
-director if you have none. There it sets accept_local on the interface while it runs, so
-that it also measures what that node itself serves after a takeover.
+		Short: "Measure a drill or a service from a client's point of view",
+		Long: `Measure a drill or a service from a client's point of view. The probe sends a steady
+stream of requests and reports how many were answered, by which server, and how long
+any outage lasted. Run it on a client or, failing that, on the backup.
 
-With a drill key, ADDRESS is the node on which you run haldir drill, which shows that key. The
-probe waits for the drill, sends requests to the services in its configuration, and returns
-the results. It contacts no other machine.
+To measure a drill, paste the command that haldir drill prints. ADDRESS is then the node
+that runs the drill, and the drill decides what to send.
 
-Without a drill key, ADDRESS is a service, such as 192.0.2.100:25 for TCP, http://192.0.2.100/up,
-or udp://192.0.2.100:53. The probe runs until its time is over or you press Ctrl-C.
+Without --key or --key-file, ADDRESS is the service to measure: 192.0.2.100:25 for TCP,
+http://192.0.2.100/up or udp://192.0.2.100:53. Press Ctrl-C to stop early.
 
-Exit status 0: the drill has passed, or without a drill key, every request was answered and no
-connection broke. 1: that is not so, or nothing could be measured. 2: wrong usage.`,
+Exit status: 0 if the drill passed or, without a drill, if every request was answered
+and no connection broke; 1 if not, or if nothing could be measured; 2 for a usage error.`,
 		Example: `  haldir drill probe 192.0.2.2 --key k3v7-x2aa-m5qe-7tbn
   haldir drill probe http://192.0.2.100/ --rate 1000 --for 10s`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -64,16 +62,16 @@ connection broke. 1: that is not so, or nothing could be measured. 2: wrong usag
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&c.key, "key", "", "key that haldir drill shows")
-	flags.StringVar(&c.keyFile, "key-file", "", "file with the drill key, for unattended drills")
+	flags.StringVar(&c.key, "key", "", "drill key, as printed by haldir drill")
+	flags.StringVar(&c.keyFile, "key-file", "", "read the drill key from this file, for scheduled drills")
 	flags.IntVar(&c.target.Rate, "rate", 100, fmt.Sprintf("requests per second, 1 to %d", probe.MaxRate))
-	flags.DurationVar(&c.duration, "for", 10*time.Second, fmt.Sprintf("how long to send, at most %v", probe.MaxTime))
-	flags.IntVar(&c.target.Lasting, "lasting", 0, "connections to open at the start and keep until the end")
-	flags.StringVar(&c.send, "send", "", `text to send by TCP or UDP, with escapes such as \r, \n and \x00`)
-	flags.StringVar(&c.expect, "expect", "", "text that every answer must contain")
+	flags.DurationVar(&c.duration, "for", 10*time.Second, fmt.Sprintf("how long to measure, at most %v", probe.MaxTime))
+	flags.IntVar(&c.target.Lasting, "lasting", 0, "long-lived connections to hold open while measuring")
+	flags.StringVar(&c.send, "send", "", `text to send over TCP or UDP; escapes such as \r, \n and \x00 work`)
+	flags.StringVar(&c.expect, "expect", "", "text that every response must contain")
 	flags.StringVar(&c.target.Host, "host", "", "Host header for HTTP (default: the address)")
 	flags.StringVar(&c.target.Who, "who", "",
-		`HTTP header that names the server that answered, or "line" if the first line does`)
+		`HTTP header that identifies the server, or "line" to use the first line of the response`)
 	return withFlags(cmd, c.addSocket, c.addJSON)
 }
 
@@ -113,7 +111,7 @@ func (c *probeCommand) measureDrill(ctx context.Context, address string) error {
 	}
 	clients, err := visit.Run(ctx)
 	if errors.Is(err, context.Canceled) {
-		return errors.New("interrupted: the drill gets no results from this probe")
+		return errors.New("interrupted: the drill won't get this probe's results")
 	}
 	if err != nil {
 		return err
@@ -121,7 +119,9 @@ func (c *probeCommand) measureDrill(ctx context.Context, address string) error {
 	if conclusion.Result == "" { // the drill has sent no conclusion
 		return c.printMeasurements(clients)
 	}
-	text := fmt.Sprintf("%s\nResult of the drill: %s. %s\n", clients.Text(), conclusion.Result, conclusion.Reason)
+	reason := report.Explain(conclusion.Result, conclusion.Reason, &clients)
+	result := fmt.Sprintf("Drill result: %s. %s", conclusion.Result, reason)
+	text := clients.Text() + "\n" + report.Paragraph("", 0, result)
 	passed := conclusion.Result == report.Passed
 	return c.print(clients, text, passed)
 }
@@ -191,7 +191,7 @@ func unescape(text string) ([]byte, error) {
 	withoutQuotes := strings.ReplaceAll(text, `"`, `\x22`)
 	plain, err := strconv.Unquote(`"` + withoutQuotes + `"`)
 	if err != nil {
-		return nil, fmt.Errorf(`%q: invalid escape (valid are \\, \r, \n, \t and \x00)`, text)
+		return nil, fmt.Errorf(`%q: invalid escape (you can use \\, \r, \n, \t and \x00)`, text)
 	}
 	return []byte(plain), nil
 }

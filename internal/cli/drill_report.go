@@ -18,9 +18,9 @@ func newDrillReport(out output) *cobra.Command {
 	var htmlFile string
 	cmd := &cobra.Command{
 		Use:   "report [ID]",
-		Short: "Show the report of a drill on this node",
-		Long: "Show the report of the newest drill on this node, or of the one with the ID that haldir\n" +
-			"drill or another report shows.",
+		Short: "Show a drill's result, timeline and measurements",
+		Long: `Show a drill's result, timeline and measurements. You get this node's latest drill,
+unless you pass the ID that an earlier drill printed.`,
 		Example: "  haldir drill report\n  haldir drill report --html drill.html",
 		RunE: func(_ *cobra.Command, args []string) error {
 			r, err := history.Report(c.stateDir, optionalArgument(args))
@@ -32,7 +32,7 @@ func newDrillReport(out output) *cobra.Command {
 				return err
 			}
 			if awaited {
-				return usage(errors.New("a drill is running; it writes its report at the end"))
+				return usage(errors.New("a drill is running: its report will be ready when it finishes"))
 			}
 			if htmlFile != "" {
 				return writePage(htmlFile, r)
@@ -41,7 +41,7 @@ func newDrillReport(out output) *cobra.Command {
 			return c.print(r, r.Text(), success)
 		},
 	}
-	cmd.Flags().StringVar(&htmlFile, "html", "", "write the report to this file as a web page")
+	cmd.Flags().StringVar(&htmlFile, "html", "", "write the report to this file as an HTML page")
 	withFlags(cmd, c.addRunDir, c.addStateDir, c.addJSON)
 	cmd.MarkFlagsMutuallyExclusive("html", "json")
 	return cmd
@@ -61,9 +61,11 @@ func newDrillAccept(out output) *cobra.Command {
 	c := &drillStateCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "accept",
-		Short: "Acknowledge a failed drill, so that new ones can run",
-		Long: `Acknowledge a failed drill. Until then this node refuses new drills, and haldir status
-lists the failure as a problem. haldir events shows who acknowledged it.`,
+		Short: "Acknowledge a failed drill so that new ones can run",
+		Long: `Acknowledge a failed drill once you've looked into it. Until you do, this node refuses
+to run new drills and haldir status lists the failure as a problem.
+
+haldir events shows who acknowledged it.`,
 		Example: "  haldir drill report\n  haldir drill accept",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			h, err := history.Load(c.stateDir)
@@ -79,7 +81,7 @@ lists the failure as a problem. haldir events shows who acknowledged it.`,
 				return err
 			}
 			at := failed.At.Local().Format(time.DateTime)
-			fmt.Fprintf(c.stdout, "accepted: the drill %s of %s\n", failed.Fault, at)
+			fmt.Fprintf(c.stdout, "accepted the failed %s drill from %s\n", failed.Fault, at)
 			err = c.client().NoteDrill(cmd.Context(), api.DrillNote{Fault: failed.Fault, What: "accepted"})
 			if errors.Is(err, api.ErrNotRunning) {
 				return nil // without a daemon there is no journal

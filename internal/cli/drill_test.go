@@ -73,19 +73,19 @@ func TestRefusedDrillHasReason(t *testing.T) {
 			name: "the plan",
 			args: "--dry-run",
 			want: exitDone,
-			says: "Expected: Open connections are cut",
+			says: "Expected  Open connections are cut",
 		},
 		{
 			name: "the plan of a silent node",
 			args: "node --dry-run",
 			want: exitDone,
-			says: "No answer for up to 3610 ms, according to the timers",
+			says: "An outage of up to 3610 ms, according to the timers",
 		},
 		{
 			name: "another budget",
 			args: "node --dry-run --max-outage 4s --max-lost 7",
 			want: exitDone,
-			says: "an outage of at most 4000 ms and at most 7 lost requests",
+			says: "An outage of at most 4000 ms and at most 7 lost requests",
 		},
 		{
 			name: "no terminal",
@@ -188,7 +188,7 @@ func TestFailedDrillBlocksOthersUntilAccepted(t *testing.T) {
 	}{
 		{"drill --dry-run", exitUsage, "haldir drill accept"},
 		{"drill report", exitDone, "Failed: Too slow."},
-		{"drill accept", exitDone, "accepted: the drill node"},
+		{"drill accept", exitDone, "accepted the failed node drill"},
 		{"drill accept", exitDone, "there is no failed drill"},
 		{"drill --dry-run", exitDone, "Drill failover on lvs1"},
 	}
@@ -247,7 +247,7 @@ func TestRestoreEndsFaultOfKilledDrill(t *testing.T) {
 	if err := lock.Close(); err != nil {
 		t.Fatal(err)
 	}
-	checkCommand("restore", exitDone, "ended the fault of the drill failover")
+	checkCommand("restore", exitDone, "ended the fault left by the failover drill")
 	checkCommand("report", exitDone, "The fault has ended.")
-	checkCommand("restore", exitDone, "no fault of a drill is left")
+	checkCommand("restore", exitDone, "nothing to restore")
 }

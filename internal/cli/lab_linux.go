@@ -20,11 +20,15 @@ const labTimeout = 30 * time.Minute
 func newLab(out output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lab",
-		Short: "Run a whole cluster on this machine, and test faults",
-		Long: `Run a whole cluster on this machine: directors, real servers, a router, and a client
-that records what became of every request. Each has its own network namespace, and a
-bridge connects them. Without ip_vs or the rights for that, the lab runs in a guest
-kernel under QEMU, and installs what that needs on Debian.`,
+		Short: "Try out failover in a test cluster on this machine",
+		Long: `Try out failover without any servers. The lab builds nodes, real servers, a router and
+a client in network namespaces on this machine, causes faults, and shows what happened
+to the client's requests.
+
+If you lack the privileges for network namespaces, or the lab needs IPVS and this kernel
+has none, it runs in a QEMU VM instead. As root on Debian, haldir installs what the VM
+needs.`,
+		Example: "  haldir lab demo\n  haldir lab run failover.toml",
 	}
 	cmd.AddCommand(newLabDemo(out), newLabRun(out))
 	return cmd
@@ -48,8 +52,11 @@ type guestLab struct {
 
 // announce prints why the lab needs a guest.
 func (l *guestLab) announce(w io.Writer) {
-	fmt.Fprintf(w, "The lab has to run in an emulated guest, because %v.\n", l.reason)
+	fmt.Fprintf(w, "Using an emulated VM (QEMU), because %v.\n", l.reason)
 }
+
+// showVMProgress prints a step of the VM's preparation.
+func showVMProgress(step string) { fmt.Fprintln(os.Stderr, "VM:", step) }
 
 func (l *guestLab) run(ctx context.Context) error {
 	results, err := l.runGuest(ctx)
@@ -73,7 +80,7 @@ func (l *guestLab) run(ctx context.Context) error {
 func (l *guestLab) runGuest(ctx context.Context) ([]guest.Result, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("finding this program: %w", err)
+		return nil, fmt.Errorf("finding the haldir binary: %w", err)
 	}
 	command := append([]string{guest.Self(self)}, l.args...)
 	steps := []guest.Step{{Args: command}}

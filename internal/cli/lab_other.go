@@ -11,7 +11,7 @@ import (
 func newLab(output) *cobra.Command {
 	return &cobra.Command{
 		Use:   "lab [COMMAND...]",
-		Short: "Run a whole cluster on this machine (Linux only)",
+		Short: "Try out failover in a test cluster on this machine (Linux only)",
 		RunE: func(*cobra.Command, []string) error {
 			return usagef("running a lab: %w", errors.ErrUnsupported)
 		},

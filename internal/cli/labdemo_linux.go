@@ -38,19 +38,15 @@ func newLabDemo(out output) *cobra.Command {
 	interval := lab.DefaultSpec(lab.ForwardNone).Lab.Interval
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Show failovers, and what a client notices",
-		Long: `Show two machines with one address: a planned handover, a pause and a crash of the
-master. Then show a pair that balances to two real servers: one of them dies, and the
-master crashes. Each scene shows what a client noticed, and the first line of haldir
-status. The client has open downloads, and sends a thousand requests per second, or
-fewer on a slow machine.
+		Short: "Watch a pair fail over, and see what a client notices",
+		Long: `Watch a pair fail over on this machine, and see what a client notices at each step.
 
-If this kernel has no ip_vs, the second part runs in a guest kernel, which boots during
-the first part. If no guest can be installed, the demonstration ends after the first
-part. Without the rights for network namespaces, or on a kernel that cannot relay open
-connections, both parts run in the guest.
+In the first part, two nodes share a virtual IP (VIP). The master hands it over, freezes
+and crashes. In the second part, the pair balances traffic over two real servers. One of
+them dies, and then the master crashes.
 
-With --forward, show only that mode.`,
+Run the demo as root. Any part that this kernel can't run moves to a QEMU VM, which is
+slower. See docs/lab.md for what to expect.`,
 		Example: `  haldir lab demo
   haldir lab demo --forward none --html demo.html
   haldir lab demo --forward nat --interval 1s`,
@@ -75,6 +71,9 @@ With --forward, show only that mode.`,
 				return usagef("writing the report: %w", err)
 			}
 
+			if !c.reportsToHost(htmlFile) {
+				fmt.Fprint(c.stdout, demoIntroduction)
+			}
 			reports, demoErr := c.labDemo(cmd.Context(), specs)
 			if len(reports) == 0 { // a failed demonstration may have reports too
 				return demoErr
@@ -85,23 +84,32 @@ With --forward, show only that mode.`,
 			return demoErr
 		},
 	}
-	cmd.Flags().StringVar(&forward, "forward", "", "show only this mode: none (no balancing), dr, tun, nat or snat")
-	cmd.Flags().DurationVar(&interval, "interval", interval, "VRRP advertisement interval")
-	cmd.Flags().StringVar(&htmlFile, "html", "", "write the report to this file as a web page")
+	cmd.Flags().StringVar(&forward, "forward", "", "run just one part: none for failover only, or dr, tun, nat or snat for load balancing")
+	cmd.Flags().DurationVar(&interval, "interval", interval, "time between VRRP adverts")
+	cmd.Flags().StringVar(&htmlFile, "html", "", "also write an HTML report to this file")
 	return cmd
 }
+
+const demoIntroduction = `This demo builds a small cluster out of network namespaces, breaks it on purpose
+and shows what a client notices. After each step, you'll also see the first line
+of "haldir status".
+
+`
+
+// reportsToHost reports whether this is the demo inside the VM, whose host prints the introduction and the summary.
+func (c *labDemoCommand) reportsToHost(file string) bool { return c.host.isGuest && file == labReport }
 
 // conclude prints the table and the next step, and writes the web page if there is a file for it. A guest only leaves
 // the reports for its host.
 func (c *labDemoCommand) conclude(reports []report.Report, file string) error {
 	var content bytes.Buffer
-	if c.host.isGuest && file == labReport {
+	if c.reportsToHost(file) {
 		if err := gob.NewEncoder(&content).Encode(reports); err != nil {
 			return err
 		}
 		return os.WriteFile(file, content.Bytes(), 0o644)
 	}
-	fmt.Fprintf(c.stdout, "\n== What each scene cost the client ==\n%s\n", lab.DemoTable(reports...))
+	fmt.Fprintf(c.stdout, "\n== Summary: what each step cost the client ==\n%s\n", lab.DemoTable(reports...))
 	if file != "" {
 		if err := report.HTML(&content, reports...); err != nil {
 			return err
@@ -110,8 +118,12 @@ func (c *labDemoCommand) conclude(reports []report.Report, file string) error {
 			return err
 		}
 	}
-	fmt.Fprintln(c.stdout, "The report as a web page:", cmp.Or(file, "add --html FILE"))
-	fmt.Fprintln(c.stdout, `Next: set up your own pair, with the "Quick start" in README.md.`)
+	if file == "" {
+		fmt.Fprintln(c.stdout, "For a report with charts and a timeline, run the demo with --html FILE.")
+	} else {
+		fmt.Fprintln(c.stdout, "For charts and a timeline, open", file)
+	}
+	fmt.Fprintln(c.stdout, `Next: follow the "Quick start" in README.md to set up your own pair.`)
 	return nil
 }
 
@@ -170,7 +182,7 @@ func (c *labDemoCommand) labDemo(ctx context.Context, parts []lab.Spec) (reports
 	more, err := inGuest.show()
 	if errors.Is(err, guest.ErrUnprepared) && len(parts) > 0 {
 		withoutDetails, _, _ := strings.Cut(err.Error(), "\n")
-		fmt.Fprintf(c.screen, "Not shown: balancing (%s).\nTo see it: %s\n",
+		fmt.Fprintf(c.screen, "Not shown: load balancing (%s).\nTo see it, run: %s\n",
 			withoutDetails, guestRemedy(os.Args[0], "lab", "demo", "--forward", lab.ForwardDR))
 		return reports, nil
 	}
@@ -197,7 +209,7 @@ var lingerModules = []string{"nft_dup_netdev", "nft_dup_ipv4", "tcp_diag"}
 // newGuestDemo describes a guest for one part of the demonstration, or for both. If background is set, the guest can
 // boot while another part is shown, and starts its own when the method show is called.
 func (c *labDemoCommand) newGuestDemo(ctx context.Context, parts []lab.Spec, background bool) *guestDemo {
-	d := &guestDemo{begin: make(chan struct{}), progress: guest.ShowProgress}
+	d := &guestDemo{begin: make(chan struct{}), progress: showVMProgress}
 	d.lab = guestLab{
 		reason:   c.host.tryDemo(ctx, parts[0]),
 		args:     []string{"lab", "demo", "--interval", parts[0].Lab.Interval.String(), "--html", labReport},
@@ -209,8 +221,8 @@ func (c *labDemoCommand) newGuestDemo(ctx context.Context, parts []lab.Spec, bac
 		stderr:   c.stderr,
 		report:   &d.report,
 		onStart: func() {
-			c.screen.setActivity("measuring in the guest")
-			fmt.Fprint(c.screen, "The times below are by the guest's own clock, which counts its instructions.\n\n")
+			c.screen.setActivity("measuring in the VM")
+			fmt.Fprint(c.screen, "The times below use the VM's own clock, so your CPU's speed doesn't affect them.\n\n")
 		},
 	}
 	if isTerminal(c.stdout) {
@@ -259,7 +271,7 @@ func (d *guestDemo) show() (reports []report.Report, err error) {
 	}
 	decodeErr := gob.NewDecoder(&d.report).Decode(&reports)
 	if err == nil && decodeErr != nil {
-		err = fmt.Errorf("reading the report of the guest: %w", decodeErr)
+		err = fmt.Errorf("reading the VM's report: %w", decodeErr)
 	}
 	return reports, err
 }

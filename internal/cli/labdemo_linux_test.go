@@ -27,7 +27,7 @@ func TestGuestOfTheDemonstrationCountsInstructionsAndSaysSo(t *testing.T) {
 	}
 	options.OnStart(guest.Step{})
 	options.OnStart(guest.Step{Name: labReport})
-	if strings.Count(out.String(), "by the guest's own clock") != 1 {
+	if strings.Count(out.String(), "the VM's own clock") != 1 {
 		t.Errorf("the output should name the clock once: %q", out.String())
 	}
 }

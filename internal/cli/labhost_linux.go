@@ -30,8 +30,8 @@ func thisLabHost() labHost {
 }
 
 var (
-	errNoIPVS  = errors.New("this kernel has no ip_vs")
-	errNoRelay = errors.New("this kernel cannot relay open connections after a handover")
+	errNoIPVS  = errors.New("this kernel lacks the IPVS load balancer")
+	errNoRelay = errors.New("this kernel can't keep connections open after a handover")
 )
 
 // tryLab returns the reason why a lab cannot run on this kernel, or nil.

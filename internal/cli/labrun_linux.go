@@ -13,13 +13,14 @@ func newLabRun(out output) *cobra.Command {
 	asHTML := false
 	cmd := &cobra.Command{
 		Use:   "run FILE",
-		Short: "Run the cluster and the faults that a file describes",
-		Long: `Build the cluster that a TOML file describes, and run the steps in the file while a
-client sends requests. For each step the output shows how many requests each server
-answered, how many were lost or reset, and the longest time without an answer.
-docs/lab.md describes the file.
+		Short: "Run your own failure scenario from a file",
+		Long: `Run your own failure scenario. FILE is a TOML file that describes a cluster and a list
+of steps, such as crashing the master. A client sends requests throughout, and for each
+step you see which servers answered, how many requests failed, and the longest outage.
 
-Exit status 0: every step was done. 1: a step failed. 2: the file is invalid.`,
+See docs/lab.md for a sample file.
+
+Exit status: 0 if every step ran, 1 if a step failed, 2 if FILE is invalid.`,
 		Example: "  haldir lab run failover.toml\n  haldir lab run failover.toml --html > report.html",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			spec, err := lab.LoadSpec(args[0])
@@ -33,7 +34,7 @@ Exit status 0: every step was done. 1: a step failed. 2: the file is invalid.`,
 					reason:   reason,
 					args:     labArguments(args[0]),
 					files:    guest.Files{labFile: args[0]},
-					progress: guest.ShowProgress,
+					progress: showVMProgress,
 					stdout:   out.stdout,
 					stderr:   os.Stderr,
 				}
@@ -44,7 +45,7 @@ Exit status 0: every step was done. 1: a step failed. 2: the file is invalid.`,
 		},
 	}
 	out.addJSON(cmd)
-	cmd.Flags().BoolVar(&asHTML, "html", false, "print the report as a web page")
+	cmd.Flags().BoolVar(&asHTML, "html", false, "print the report as an HTML page")
 	cmd.MarkFlagsMutuallyExclusive("json", "html")
 	return cmd
 }

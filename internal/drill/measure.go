@@ -47,8 +47,8 @@ func (d *Drill) startMeasuring(ctx context.Context) error {
 	if p.Failed == 0 && stopErr != nil {
 		return stopErr
 	}
-	return fmt.Errorf("%d of %d requests got no good answer before the fault: "+
-		"solve that first, or choose a different service with --ask", p.Failed, p.Sent)
+	return fmt.Errorf("%d of %d requests failed even before the fault: "+
+		"fix that first, or choose a different service with --ask", p.Failed, p.Sent)
 }
 
 // awaitSteady waits until all requests have succeeded for a while. It returns false if ctx ends or the probe is silent.
@@ -79,10 +79,10 @@ func (d *Drill) finishMeasuring(run *runState) {
 		d.awaitSteady(bounded)
 		cancel()
 		if silent := d.Probe.Progress().Silent; silent > steadyPeriod {
-			d.Say("The probe has been silent for %v. Waiting for another %v.",
+			d.Say("The probe has been silent for %v. Waiting up to %v more.",
 				silent.Round(time.Second), probe.Patience)
 		} else {
-			d.Say("Waiting for the measurements of the probe.")
+			d.Say("Collecting the probe's measurements.")
 		}
 		clients, clocks, err := d.Probe.Stop(ctx)
 		if err == nil {

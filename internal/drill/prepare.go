@@ -65,8 +65,8 @@ func (n *Node) Prepare(ctx context.Context, r Request) (Prepared, error) {
 		return p, err
 	}
 	if failed := past.Failed(); failed != nil {
-		return p, fmt.Errorf("the drill %s of %s failed: "+
-			"see haldir drill report, solve the problem, then run haldir drill accept",
+		return p, fmt.Errorf("the %s drill from %s failed: "+
+			"see haldir drill report, fix the problem, then run haldir drill accept",
 			failed.Fault, failed.At.Local().Format(time.DateTime))
 	}
 	if err := n.checkRestart(ctx, status, r.Release); err != nil {
@@ -111,9 +111,9 @@ func (n *Node) checkRestart(ctx context.Context, status api.Status, installed st
 		return err
 	}
 	if len(changed.Errors) > 0 || len(changed.Changes) > 0 {
-		return errors.New("the configuration files differ from the running configuration, " +
+		return errors.New("the config files differ from the running config, " +
 			"and a restarted process would read them: " +
-			"see haldir reload --dry-run, then run haldir reload or correct the files")
+			"see haldir reload --dry-run, then run haldir reload or revert the files")
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func probeOptions(cfg *config.Config, r Request) (o probe.Options, untested []st
 		return o, untested, nil
 	}
 	if len(o.Targets) == 0 {
-		return o, untested, fmt.Errorf("name what the probe should request, such as --ask %s", exampleURL(cfg))
+		return o, untested, fmt.Errorf("tell the probe what to request, for example with --ask %s", exampleURL(cfg))
 	}
 	o, err = o.Checked()
 	return o, untested, err

@@ -13,6 +13,8 @@ import (
 type recoveryProgress struct {
 	unrestored string // in the last line
 	delayed    bool   // a line has named the delay
+	// reconnected is when this node's interface came back up. It's zero for other faults.
+	reconnected time.Time
 }
 
 // next returns a line of progress, or "" if there is nothing new. The parameter unrestored is the result of Left.
@@ -21,6 +23,10 @@ func (p *recoveryProgress) next(s api.Status, unrestored string) string {
 	if !s.At.IsZero() && age < hearingTimeout { // it may not know yet that the other node serves
 		unrestored = "haldir is starting on " + s.Node
 	}
+	// The same goes for a node that was cut off: its verdict may claim that nobody serves while the other node does.
+	if !s.At.IsZero() && !s.Pair.Well() && s.At.Before(p.reconnected.Add(hearingTimeout)) {
+		unrestored = s.Node + " is reconnecting to the other node"
+	}
 	changed := unrestored != p.unrestored
 	p.unrestored = unrestored
 	left, cause := delayLeft(s)
@@ -28,7 +34,7 @@ func (p *recoveryProgress) next(s api.Status, unrestored string) string {
 	switch {
 	case left > 0 && !p.delayed:
 		p.delayed = true
-		return fmt.Sprintf("Waiting %v (%s) for %s to take the addresses back.", left, cause, s.Node)
+		return fmt.Sprintf("Waiting %v (%s) for %s to take the VIPs back.", left, cause, s.Node)
 	case changed && left == 0:
 		return fmt.Sprintf("Waiting for the pair to recover: %s.", strings.TrimSuffix(unrestored, "."))
 	}

@@ -22,7 +22,7 @@ func TestRecoveryNamesEachWaitOnce(t *testing.T) {
 		{vrrpstate.Init, nil, waiting + "lvs1 has not rejoined the election for edge."},
 		{vrrpstate.Init, nil, ""},
 		{vrrpstate.Backup, untested, waiting + "lvs1 is backup for edge, but should be master."},
-		{vrrpstate.Backup, delay(29_800), "Waiting 30s (preempt_delay) for lvs1 to take the addresses back."},
+		{vrrpstate.Backup, delay(29_800), "Waiting 30s (preempt_delay) for lvs1 to take the VIPs back."},
 		{vrrpstate.Backup, delay(20_000), ""},
 		{vrrpstate.Backup, nil, ""},
 	}
@@ -46,6 +46,20 @@ func TestRecoveryOmitsTheVerdictOfAStartingNode(t *testing.T) {
 	}
 }
 
+func TestRecoveryOmitsTheVerdictOfANodeThatWasJustCutOff(t *testing.T) {
+	s := healthyStatus()
+	s.Pair = api.PairStatus{State: api.PairNotServed, Text: "Not served."}
+	progress := recoveryProgress{reconnected: s.At}
+	const waiting = "Waiting for the pair to recover: "
+	if got, want := progress.next(s, s.Pair.Text), waiting+"lvs1 is reconnecting to the other node."; got != want {
+		t.Errorf("right after the fault: %q, want %q", got, want)
+	}
+	s.At = s.At.Add(hearingTimeout)
+	if got, want := progress.next(s, s.Pair.Text), waiting+s.Pair.Text; got != want {
+		t.Errorf("later: %q, want %q", got, want)
+	}
+}
+
 func TestRecoveryWaitsForANodeThatCatchesUp(t *testing.T) {
 	election := simulate.Outcome{CatchUp: 65 * time.Second, Nodes: []simulate.Node{{MasterDown: 3 * time.Second}}}
 	timers := timersOf(&config.Config{VRRP: []config.VRRP{{}}}, []simulate.Outcome{election})
@@ -55,7 +69,7 @@ func TestRecoveryWaitsForANodeThatCatchesUp(t *testing.T) {
 
 	s := healthyStatus()
 	s.Routers[0].Nodes = []api.NodeRole{{Node: "lvs1", Wait: &api.Wait{Reason: "catching-up", Left: 68_000}}}
-	const want = "Waiting 1m8s (health results and the connection table) for lvs1 to take the addresses back."
+	const want = "Waiting 1m8s (health results and the connection table) for lvs1 to take the VIPs back."
 	if got := new(recoveryProgress).next(s, "lvs1 is backup"); got != want {
 		t.Errorf("%q, want %q", got, want)
 	}

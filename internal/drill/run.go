@@ -215,14 +215,14 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, run *ru
 			run.moments = append(run.moments, m)
 			if m.Step == Done && m.Problem != "" {
 				run.disturbed = "causing the fault failed: " + m.Problem
-				d.Say("Causing the fault failed: %s.", m.Problem)
+				d.Say("Couldn't cause the fault: %s.", m.Problem)
 			}
 			faultCaused := m.Step == Done && m.Problem == ""
 			if faultCaused && d.measuresReturn() {
 				handedOver = time.After(stepDistance)
 			}
 			if m.Step == Undone && m.Problem != "" {
-				d.Say("Ending the fault failed: %s.", m.Problem)
+				d.Say("Couldn't end the fault: %s.", m.Problem)
 				return
 			}
 			if m.Step == Undone {
@@ -238,7 +238,7 @@ func (d *Drill) followGuard(ctx context.Context, g *supervisor.Detached, run *ru
 				disturb(why)
 			}
 			if gap := d.outage(run); gap > d.Timers.Crash+unservedMargin {
-				why := fmt.Sprintf("clients have got no good answer for %v", gap.Round(time.Second))
+				why := fmt.Sprintf("no request has succeeded for %v", gap.Round(time.Second))
 				release(why)
 			}
 		case <-interrupted:
@@ -282,8 +282,8 @@ func (d *Drill) rescueClients(run *runState) {
 	ctx, cancel := context.WithTimeout(context.Background(), d.Timers.Return+answerTimeout)
 	defer cancel()
 	if result, err := d.Client.Failback(ctx); err == nil && result.Done {
-		d.Say("The addresses were taken back, because clients got no answer. " +
-			"Perhaps a router ignores gratuitous ARP.")
+		d.Say("Took the VIPs back, because clients weren't getting answers. " +
+			"A router may be ignoring gratuitous ARP.")
 		d.Plan.Stays = nil
 	}
 }
@@ -306,8 +306,11 @@ func readMoments(output io.Reader, moments chan<- Moment) {
 
 // awaitRecovery waits until the pair is as it was before the drill.
 func (d *Drill) awaitRecovery(run *runState) {
-	var progress recoveryProgress
 	begun := time.Now()
+	var progress recoveryProgress
+	if d.Fault.Deafens {
+		progress.reconnected = begun
+	}
 	until := begun.Add(d.Timers.Return + settleTimeout)
 	for {
 		d.rescueClients(run)
@@ -371,7 +374,7 @@ func (n *Node) Restore(ctx context.Context) (Record, error) {
 	}
 	f, known := Find(r.Fault)
 	if !known {
-		return r, fmt.Errorf("a drill of a different version did not end the fault %q: end it by hand, then remove %s",
+		return r, fmt.Errorf("a drill of a different version left the fault %q behind: undo it manually, then remove %s",
 			r.Fault, history.RecordPath(n.RunDir))
 	}
 	err := n.undo(ctx, f, r)

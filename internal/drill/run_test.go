@@ -411,7 +411,7 @@ func TestDrillEndsFaultIfClientsGetNoAnswer(t *testing.T) {
 	if _, err := d.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	want := "Clients have got no good answer for 3s, so the fault ends now."
+	want := "No request has succeeded for 3s, so the fault ends now."
 	if !strings.Contains(said.String(), want) {
 		t.Errorf("the drill prints\n%s\nwant %q", said, want)
 	}

@@ -15,6 +15,10 @@ var serverFault = Fault{
 	Name:  "server",
 	Aim:   "[SERVICE REAL]",
 	Short: "Disable a real server, then enable it again",
+	Help: `Check that a service copes with losing a real server. The drill disables one, as haldir
+disable does, and enables it again afterward. That server's connections are cut, and
+new ones go to the others. Run it on the master. If you don't name a server, the drill
+picks one that its service can spare.`,
 	What: "The real server is disabled, as haldir disable does, and enabled again at the end. " +
 		"Its connections are cut, and new ones go to the other real servers.",
 	Untested:   "Whether the health checks notice a real server that dies.",
@@ -50,7 +54,7 @@ var serverFault = Fault{
 		case onlyServiceGiven:
 			return nil, fmt.Errorf("name the real server as well. You can disable: %s", strings.Join(spare, ", "))
 		case len(s.Services) == 0:
-			return nil, errors.New("the configuration has no service")
+			return nil, errors.New("the config has no [[service]], so there is no real server to disable")
 		}
 		return nil, errors.New("no real server can be disabled: too few would remain in its service")
 	},

@@ -42,7 +42,7 @@ func ParseWindow(between string, notOn []string) (Window, error) {
 			}
 		}
 		if last < first {
-			return w, fmt.Errorf("%q ends before it begins", text)
+			return w, fmt.Errorf("%q ends before it starts", text)
 		}
 		w.Blocked = append(w.Blocked, Days{First: first, Last: last})
 	}

@@ -77,7 +77,7 @@ func Report(stateDir, id string) (report.Report, error) {
 		return r, err
 	}
 	if len(h.Drills) == 0 {
-		return r, errors.New("this node has no reports of drills")
+		return r, errors.New("no drill has run on this node yet")
 	}
 	id = cmp.Or(id, h.Drills[0].ID)
 	hasID := func(f report.Figures) bool { return f.ID == id }

@@ -181,9 +181,9 @@ func TestVisitReportsSilentDrill(t *testing.T) {
 		}
 	}
 	probeServer.mu.Lock() // blocks its handlers
-	awaitLine("The drill does not answer (no answer in time)")
+	awaitLine("Lost contact with the drill (no answer in time)")
 	probeServer.mu.Unlock()
-	awaitLine("answers again")
+	awaitLine("Reconnected to the drill")
 	if _, _, err := probeServer.Stop(t.Context()); err != nil {
 		t.Error(err)
 	}
@@ -282,7 +282,7 @@ func TestProbeLearnsTheResultOfTheDrill(t *testing.T) {
 func TestProbeThatCannotConnectNamesThePortAndTheFirewall(t *testing.T) {
 	server, visit := openServer(t)
 	testenv.Must(t, server.Close())
-	want := fmt.Sprintf("the firewall of that node has to accept TCP port %d", visit.Drill.Port())
+	want := fmt.Sprintf("the node's firewall allows TCP port %d", visit.Drill.Port())
 	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	visit.Say = func(format string, args ...any) {

@@ -84,7 +84,7 @@ func (v Visit) Run(ctx context.Context) (report.Clients, error) {
 		return report.Clients{}, err
 	}
 	for _, t := range options.Targets {
-		p.Say("Sending %d requests per second to %s over %s.", t.Rate, t.Address, t.Protocol)
+		p.Say("Sending %d requests per second to %s over %s.", t.Rate, t.Address, strings.ToUpper(t.Protocol))
 	}
 
 	prober := newLocal(p.Standby)
@@ -170,7 +170,7 @@ func (v *visit) awaitOptions(ctx context.Context) (Options, error) {
 			if !waited {
 				waited = true
 				v.Say("Waiting for a drill at %s (%v). Press Ctrl-C to stop.", v.Drill, err)
-				v.Say("If it has begun, the firewall of that node has to accept TCP port %d from here.", v.Drill.Port())
+				v.Say("If it's already running, check that the node's firewall allows TCP port %d from here.", v.Drill.Port())
 			}
 			every = seekEvery
 		case o.Probe != nil:
@@ -181,7 +181,7 @@ func (v *visit) awaitOptions(ctx context.Context) (Options, error) {
 			return checked, nil
 		default:
 			if !reached {
-				v.Say("Connected to the drill at %s. Waiting for it to begin.", v.Drill)
+				v.Say("Connected to the drill at %s. Waiting for it to start.", v.Drill)
 			}
 			reached = true
 			lastAnswer = time.Now()
@@ -228,7 +228,7 @@ func (v *visit) follow(ctx context.Context, prober *local, started <-chan error,
 		case err == nil:
 			v.exchanges = append(v.exchanges, exchange{asked: asked, answered: time.Now()})
 			if missed {
-				v.Say("The drill answers again.")
+				v.Say("Reconnected to the drill.")
 			}
 			heard = time.Now()
 			missed = false
@@ -246,7 +246,7 @@ func (v *visit) follow(ctx context.Context, prober *local, started <-chan error,
 			return fmt.Errorf("the drill no longer answers: %w", err)
 		case !missed && time.Since(heard) > missedAfter:
 			missed = true
-			v.Say("The drill does not answer (%v)%s. The probe continues until %s at the latest.",
+			v.Say("Lost contact with the drill (%v)%s. Measuring continues until %s at the latest.",
 				err, why, limit.Format(time.TimeOnly))
 		}
 		if err := syncx.Sleep(ctx, beatEvery); err != nil {
