@@ -46,7 +46,7 @@ take = ["/bin/sh", "-c", '''%s''']
 		writeFile(n.Name, n.Address.String())
 	}
 	p := startPair(t, c)
-	p.awaitExactVerdict("OK: d1 has the address, d2 can take over.")
+	p.awaitExactVerdict("OK: d1 holds the VIP, d2 can take over.")
 	p.mark("failover")
 	writeFile("refuse", "2")
 	result := p.requestFailover(p.d1)

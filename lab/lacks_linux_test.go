@@ -48,22 +48,22 @@ func TestMasterWithoutAnInterfaceGivesTheRoleUp(t *testing.T) {
 		machines.addExtra(n)
 	}
 	p := startPair(t, c)
-	p.awaitExactVerdict("OK: d1 has the address, d2 can take over.")
+	p.awaitExactVerdict("OK: d1 holds the VIP, d2 can take over.")
 	p.removeExtra(p.d1)
 	p.awaitServedBy("d2")
 	p.awaitHolders(p.d2)
-	p.awaitExactVerdict("Not redundant: d2 has the address, but extra does not exist on d1.")
+	p.awaitExactVerdict("Not redundant: d2 holds the VIP, but extra does not exist on d1.")
 
 	p.mark("both")
 	p.removeExtra(p.d2)
-	p.awaitExactVerdict("Not served: nobody has 203.0.113.100: extra does not exist on d2.")
+	p.awaitExactVerdict("Not served: no node holds 203.0.113.100: extra does not exist on d2.")
 	p.awaitServedBy("d2")
 
 	p.mark("back")
 	p.addExtra(p.d1)
 	p.awaitServedBy("d1")
 	p.awaitHolders(p.d1)
-	p.awaitExactVerdict("Not redundant: d1 has the address, but extra does not exist on d2.")
+	p.awaitExactVerdict("Not redundant: d1 holds the VIP, but extra does not exist on d2.")
 	reports := p.stopClient()
 	for _, phase := range []string{"test", "both", "back"} {
 		for _, stream := range p.udpStreams() {

@@ -295,7 +295,7 @@ func (p *faultyPair) checkDirector(ctx context.Context, n *Node, serving string)
 	}
 	// Some problems are reported for a while after their end.
 	problems := slices.DeleteFunc(status.Problems, func(text string) bool {
-		return strings.HasPrefix(text, "the last upgrade was undone") ||
+		return strings.HasPrefix(text, "the last upgrade was rolled back") ||
 			strings.Contains(text, "another program keeps removing ") ||
 			strings.Contains(text, " is flapping: ")
 	})

@@ -175,7 +175,7 @@ func (s *site) playBeforeStart(m mistake) {
 	s.must(m.set(s, true))
 	s.must(s.d1.StartDirector())
 	// Without clients there is no alarm unless haldir finds the mistake, and no "serves" unless it has a test.
-	want := "OK: d1 has the address"
+	want := "OK: d1 holds the VIP"
 	if m.found != "" {
 		want = m.found
 	} else if s.tested {
@@ -275,8 +275,8 @@ func (s *site) statusAgrees(status api.Status, got share) bool {
 			return !status.Pair.Served && status.Pair.Remedy != ""
 		}
 		// Datagrams may need no answer, so they cause only a warning.
-		warnsOfBoth := mentions(rs1) && mentions(rs2) && mentions("need no answer")
-		unproven := strings.Contains(status.Pair.Text, "d1 has the address")
+		warnsOfBoth := mentions(rs1) && mentions(rs2) && mentions("need no reply")
+		unproven := strings.Contains(status.Pair.Text, "d1 holds the VIP")
 		return status.Pair.Served && unproven && warnsOfBoth
 	}
 	return false
@@ -293,7 +293,7 @@ func (s *site) awaitMonitorResult(what string, got share) {
 	}
 	want := results[got]
 	if s.protocol == "udp" && got == noneThrough {
-		want = "1 Warning: d1 has the address"
+		want = "1 Warning: d1 holds the VIP"
 	}
 	s.await(what+": status --check", func(ctx context.Context) error {
 		out, err := s.d1.Haldir(ctx, "status", "--check", "--run-dir", s.d1.RunDir())

@@ -92,12 +92,12 @@ func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 	lan.awaitHolder("lvs2", "lvs1")
 	awaitStatus("Not redundant: lvs2 serves, " +
 		"but tcp 127.0.0.1:80 is down on lvs1. " +
-		"Remedy: start or repair the program for port 80 on lvs1")
+		"Remedy: start or fix the service for port 80 on lvs1")
 
 	kill()
-	awaitStatus("Not served: lvs2 has 192.0.2.100, " +
+	awaitStatus("Not served: lvs2 holds 192.0.2.100, " +
 		"but tcp 127.0.0.1:80 is down there. " +
-		"Remedy: start or repair the program for port 80 on lvs2")
+		"Remedy: start or fix the service for port 80 on lvs2")
 	if !lan.holdsAlone("lvs2", "lvs1") {
 		t.Error("the address did not stay on lvs2")
 	}

@@ -44,7 +44,7 @@ var (
 	// transient matches the commands whose effect ends at a reboot, and lasting the texts that say how to keep it.
 	transient = regexp.MustCompile(`sysctl -w|nft insert|tables.* -I|modprobe |realserver apply|` +
 		`ip( -6)? (link set|route (add|change|replace))`)
-	lasting = regexp.MustCompile(`/etc/|each (start|boot)|network configuration|file of your firewall`)
+	lasting = regexp.MustCompile(`/etc/|each (start|boot)|network configuration|your firewall config`)
 )
 
 func (f fault) play(w *ward) {

@@ -255,7 +255,7 @@ func (p *containerPair) runPods() {
 	p.onBoth("sed 's/, master3 = 100//; s/master/web/g' kubernetes-api.toml >/etc/haldir/haldir.toml")
 	p.onBoth(testenv.Commands(p, "docs/install.md", "kube play"))
 	status := p.sentence("podman exec") + " || true"
-	p.web2.await(status, "Not served: web1 has 192.0.2.100")
+	p.web2.await(status, "Not served: web1 holds 192.0.2.100")
 
 	readiness := p.web1.serveReadiness()
 	p.web2.await(status, "Not redundant: web1 ")

@@ -32,7 +32,7 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	patroni := c.startPatroni(db2, "192.0.2.3")
 	db2.await("haldir status | head -n 1",
 		"Not redundant: db2 serves, but http 127.0.0.1:8008/primary and tcp 127.0.0.1:5432 are down on db1. "+
-			"Remedy: start or repair the program for port 8008 and the program for port 5432 on db1")
+			"Remedy: start or fix the service for port 8008 and the service for port 5432 on db1")
 	stopWriting := c.startWriting()
 	defer stopWriting()
 	c.startPatroni(db1, "192.0.2.2")
@@ -56,7 +56,7 @@ func TestDatabaseExampleFollowsPatroni(t *testing.T) {
 	t.Log("a stalled API")
 	patroni.Signal(syscall.SIGSTOP)
 	db1.await("haldir status | head -n 1",
-		"Not served: nobody has 192.0.2.100: db1 is not the leader, http 127.0.0.1:8008/primary is down on db2.")
+		"Not served: no node holds 192.0.2.100: db1 is not the leader, http 127.0.0.1:8008/primary is down on db2.")
 	patroni.Signal(syscall.SIGCONT)
 	c.awaitRoles(db2, db1)
 

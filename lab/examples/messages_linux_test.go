@@ -99,7 +99,7 @@ notify = { master = ["/usr/local/sbin/restart"], user = "root" }
 	web2.await("test ! -e /run/restarting && rm -f /run/restarted", "")
 	web1.await("haldir failover", "")
 	web2.await("test -e /run/restarted", "")
-	if out, _ := web2.Try("haldir status"); !strings.Contains(out, "web2 has the address") {
+	if out, _ := web2.Try("haldir status"); !strings.Contains(out, "web2 holds the VIP") {
 		t.Errorf("web2 lost the VIP while its server restarted:\n%s", out)
 	}
 }

@@ -222,7 +222,7 @@ priority = { lvs1 = 100 }
 interval = '500ms'
 addresses = ['192.0.2.100/24']
 `)
-	h.command("status", 0, "OK: lvs1 has the address", "OK: lvs1 offers 203.0.113.10")
+	h.command("status", 0, "OK: lvs1 holds the VIP", "OK: lvs1 offers 203.0.113.10")
 	h.ip("link set any0 down")
 	h.awaitWithdrawal()
 	h.command("status --check", 1,

@@ -10,7 +10,7 @@ import (
 func TestFirewallCommandsForNAT(t *testing.T) {
 	p := choose(t, lvs+"10.1.0.11:8080 --forward nat --gateway 10.1.0.1", testHost())
 	ufw := func(firewall.Path) []firewall.Blocker { return []firewall.Blocker{{Program: "ufw"}} }
-	const oldUFW = " # before ufw 0.36.2, replace proto vrrp by: from ADDRESS of the other node"
+	const oldUFW = " # ufw older than 0.36.2 needs from OTHER-NODE-IP instead of proto vrrp"
 	want := []string{
 		"ufw allow in on eth0 proto vrrp" + oldUFW,
 		"ufw allow in on eth0 to any port 9513",

@@ -66,7 +66,7 @@ func TestServesNeedsEvidence(t *testing.T) {
 		serves  bool
 	}{
 		"only checks pass": {
-			want: "no test at the virtual address has had a result",
+			want: "no test at the VIP has returned a result",
 		},
 		"a test passes": {
 			changes: changes{passes},
@@ -75,15 +75,15 @@ func TestServesNeedsEvidence(t *testing.T) {
 		},
 		"the test has no reply": {
 			changes: changes{tested("", time.Second)},
-			want:    "no test at the virtual address",
+			want:    "no test at the VIP",
 		},
 		"the test is old": {
 			changes: changes{tested(healthcheck.ReasonConnected, time.Hour)},
-			want:    "no test at the virtual address",
+			want:    "no test at the VIP",
 		},
 		"the test just failed": {
 			changes: changes{passes, falling},
-			want:    "no test at the virtual address",
+			want:    "no test at the VIP",
 		},
 		"UDP by DR": {
 			changes: changes{udp, passes},
@@ -91,7 +91,7 @@ func TestServesNeedsEvidence(t *testing.T) {
 		},
 		"NAT without clients": {
 			changes: changes{nat, passes},
-			want:    "only a client tests the way back",
+			want:    "only a real client can test the return path",
 		},
 		"NAT with a client": {
 			changes: changes{nat, traffic(Outcome{Completed: epoch})},
@@ -100,7 +100,7 @@ func TestServesNeedsEvidence(t *testing.T) {
 		},
 		"NAT an hour ago": {
 			changes: changes{nat, traffic(Outcome{Completed: epoch.Add(-time.Hour)})},
-			want:    "none was seen to complete a connection lately",
+			want:    "no connection was seen to complete recently",
 		},
 		"NAT without a route": {
 			changes: changes{nat, certain(Outcome{Failed: 5})},
@@ -108,7 +108,7 @@ func TestServesNeedsEvidence(t *testing.T) {
 		},
 		"NAT with refusals": {
 			changes: changes{nat, certain(Outcome{Failed: 5, Symptom: Refused})},
-			want:    "start the program on 192.0.2.11",
+			want:    "start the service on 192.0.2.11",
 		},
 		"two readings": {
 			changes: changes{passes, traffic(Outcome{Failed: 5, Symptom: OnlyNew})},
@@ -116,11 +116,11 @@ func TestServesNeedsEvidence(t *testing.T) {
 		},
 		"full": {
 			changes: changes{passes, certain(Outcome{Full: true})},
-			want:    "have reached their upper limit raise upper",
+			want:    "have reached their upper limit raise the upper setting",
 		},
 		"full, but in use": {
 			changes: changes{passes, traffic(Outcome{Full: true, Completed: epoch})},
-			want:    "only open connections can",
+			want:    "there is no room for new connections",
 		},
 		"resets after the test": {
 			changes: changes{passes, questioned(0)},

@@ -14,10 +14,10 @@ import (
 
 func TestRemedyNamesBothReadings(t *testing.T) {
 	tests := map[Symptom]string{
-		OnlyNew:     ", or these clients ignore the answers, because open connections",
-		Undelivered: ", or these clients ignore the answers",
-		Abandoned:   ", or a monitor ignores the answers",
-		Unreplied:   ", or these datagrams need no answer",
+		OnlyNew:     ", or these clients ignore the replies, because open connections",
+		Undelivered: ", or these clients ignore the replies",
+		Abandoned:   ", or a monitoring probe ignores the replies",
+		Unreplied:   ", or these datagrams need no reply",
 	}
 	for symptom, harmless := range tests {
 		got := Remedy(config.Service{Forward: "nat"}, Outcome{Symptom: symptom}, servers[0].Address)
@@ -31,7 +31,7 @@ func TestRemedyNamesBothReadings(t *testing.T) {
 func TestRemedyNamesARouterThatDropsDirectAnswers(t *testing.T) {
 	for mode, want := range map[forwarding.Mode]bool{forwarding.DR: true, forwarding.TUN: true, forwarding.NAT: false} {
 		got := Remedy(config.Service{Forward: mode}, Outcome{}, servers[0].Address)
-		if strings.Contains(got, "a router drops the answers as forged") != want {
+		if strings.Contains(got, "a router drops the replies as spoofed") != want {
 			t.Errorf("the remedy for %s is %q", mode, got)
 		}
 	}

@@ -72,7 +72,7 @@ func (s *localServers) examine(ctx context.Context, c *config.Config, clientPort
 		if s.failures[e.Untested] >= misansweredAfter {
 			text := fmt.Sprintf("the server that %s checks gives no answer from %s: "+
 				"it probably answers from another address, which clients ignore", t.Name(), e.Untested)
-			text += phrase.Remedy("let it bind that address; in Unbound, set interface-automatic: yes")
+			text += phrase.Remedy("configure it to bind that address; in Unbound, set interface-automatic: yes")
 			all = append(all, Mistake{Target: e.Target, Text: text})
 		}
 	}

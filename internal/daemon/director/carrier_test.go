@@ -18,7 +18,7 @@ func TestMasterWithoutCarrierOnOneOfItsNetworksHandsOver(t *testing.T) {
 		}
 		setCarrier("lvs1", netif.LinkDown)
 		p.wantMaster("without a carrier on lvs1", "lvs2")
-		const standby = "Not redundant: lvs2 has the address, but eth1 has no carrier on lvs1."
+		const standby = "Not redundant: lvs2 holds the VIP, but eth1 has no carrier on lvs1."
 		p.wantVerdicts("after the handover", map[string]string{"lvs1": standby, "lvs2": standby})
 
 		setCarrier("lvs2", netif.LinkDown)

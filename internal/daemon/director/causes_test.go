@@ -100,7 +100,7 @@ var Incidents = []Incident{
 		func(_, two *machine) { two.portClosed.Store(true) }),
 	seenByBoth("a closed master", proxies, failedMaster(api.CauseTraffic, "failover on lvs1"),
 		func(one, _ *machine) { one.portClosed.Store(true) }),
-	seenByBoth("dead real servers", setup{withPool}, failedMaster(api.CauseRealServers, "repair the real servers"),
+	seenByBoth("dead real servers", setup{withPool}, failedMaster(api.CauseRealServers, "fix the real servers"),
 		func(one, two *machine) {
 			one.poolEmpty.Store(true)
 			two.poolEmpty.Store(true)
@@ -121,7 +121,7 @@ var Incidents = []Incident{
 		func(_, two *machine) { two.node.onLoop(func() { two.node.director.host.conntrack.Full = true }) }),
 	{
 		Name:   "a power cut",
-		LVS1:   lostBackup(api.CauseSilent, "lvs2 is on"),
+		LVS1:   lostBackup(api.CauseSilent, "lvs2 is up"),
 		happen: func(_, two *machine) { two.powerOff() },
 	},
 	{
@@ -134,7 +134,7 @@ var Incidents = []Incident{
 	},
 	{
 		Name:   "a pulled cable",
-		LVS1:   lostBackup(api.CauseSilent, "connected"),
+		LVS1:   lostBackup(api.CauseSilent, "reachable"),
 		LVS2:   Expected{api.PairCutOff, api.CauseNetwork, "lvs2", "cable"},
 		happen: func(_, two *machine) { two.setLink(netif.LinkDown) },
 	},
@@ -150,8 +150,8 @@ var Incidents = []Incident{
 	},
 	{
 		Name: "different files",
-		LVS1: Expected{api.PairDiffers, api.CauseConfiguration, "lvs2", "the same file"},
-		LVS2: Expected{api.PairDiffers, api.CauseConfiguration, "lvs1", "the same file"},
+		LVS1: Expected{api.PairDiffers, api.CauseConfiguration, "lvs2", "the same config"},
+		LVS2: Expected{api.PairDiffers, api.CauseConfiguration, "lvs1", "the same config"},
 		happen: func(_, two *machine) {
 			two.node.writeConfig(setup{withVerdict, withDelay}.text())
 			_, err := two.node.director.backend.Reconfigure(two.site.Context(), api.ReconfigureRequest{})

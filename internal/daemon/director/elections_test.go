@@ -71,7 +71,7 @@ func TestWorseNodeSaysWhyItWaitsAndOutlivesAnUpgrade(t *testing.T) {
 		const want = "does not preempt: the firewall closes 80/tcp there"
 		for _, m := range s.machines {
 			if got := m.waitOfPreferred().Text; got != want || o.holder != "lvs2" {
-				t.Errorf("%s has the address, and %s says %q, want %q", o.holder, m.name, got, want)
+				t.Errorf("%s holds the VIP, and %s says %q, want %q", o.holder, m.name, got, want)
 			}
 		}
 		slowMessages := func() {
@@ -203,12 +203,12 @@ func TestPatienceWithASlowServerEnds(t *testing.T) {
 		one.serverSlow.Store(true)
 		settle(9 * time.Minute)
 		if problems := one.status().Problems; !one.hasAddress() || !mentions(problems, "run haldir failover") {
-			t.Errorf("after nine minutes, %s has the address, and the problems are %q", s.holder(), problems)
+			t.Errorf("after nine minutes, %s holds the VIP, and the problems are %q", s.holder(), problems)
 		}
 		one.upgrade()
 		settle(time.Minute)
 		if !two.serves() {
-			t.Errorf("after ten minutes, %s has the address", s.holder())
+			t.Errorf("after ten minutes, %s holds the VIP", s.holder())
 		}
 	})
 }
@@ -238,7 +238,7 @@ func TestPlannedStepsRefuseASuccessorWhoseScriptFails(t *testing.T) {
 		testenv.Must(s, err)
 		settle(time.Minute)
 		if s.holder() != "lvs2" {
-			t.Fatalf("after failover --force, %s has the address", s.holder())
+			t.Fatalf("after failover --force, %s holds the VIP", s.holder())
 		}
 
 		two.repair()

@@ -21,12 +21,12 @@ func TestBothNodesNameTheFirewallThatDropsAdverts(t *testing.T) {
 			settle(3 * election)
 		}
 		reportFirewall(vrrp.Blocked{In: true})
-		const verdict = "Redundant with a difference: lvs1 has the address, lvs2 can take over, " +
-			"but the firewall of lvs2 drops VRRP adverts (IP protocol 112)."
+		const verdict = "Redundant with a difference: lvs1 holds the VIP, lvs2 can take over, " +
+			"but the firewall on lvs2 drops VRRP adverts (IP protocol 112)."
 		const remedy = "open [{eth0 false false false}]"
 		p.wantVerdicts("the firewall drops adverts", map[string]string{"lvs1": verdict, "lvs2": verdict})
 		tests := map[string]string{
-			"lvs1": "accept VRRP in that firewall; haldir status on its node prints the command",
+			"lvs1": "allow VRRP in that firewall; haldir status on that node prints the command",
 			"lvs2": remedy,
 		}
 		for name, want := range tests {

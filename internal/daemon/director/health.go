@@ -215,3 +215,16 @@ func (d *Director) handleCheckerMessage(m supervisor.Message) error {
 	}
 	return errUnknownKind
 }
+
+// badCertificates returns the targets of the trackers whose last check refused the server's certificate.
+func (h *health) badCertificates() (targets []string) {
+	if h.probes == nil {
+		return nil
+	}
+	for id := range h.probes.Tracked {
+		if h.verdicts[id].Reason == healthcheck.ReasonCertificate {
+			targets = append(targets, id)
+		}
+	}
+	return targets
+}

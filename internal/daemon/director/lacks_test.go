@@ -130,18 +130,18 @@ func TestHostThatLacksSomethingGivesTheRoleUp(t *testing.T) {
 				one := p.nodes["lvs1"]
 				two := p.nodes["lvs2"]
 				settle(time.Minute)
-				const healthy = "OK: lvs1 has the address"
+				const healthy = "OK: lvs1 holds the VIP"
 				p.wantVerdicts("at the start", map[string]string{"lvs1": healthy, "lvs2": healthy})
 				one.setUplinkExists(false)
 				settle(3*time.Second + election)
 				p.wantMaster("without eth1 on lvs1", "lvs2")
 				settle(3 * time.Second)
-				standby := "Not redundant: lvs2 has the address, but eth1 does not exist on lvs1."
+				standby := "Not redundant: lvs2 holds the VIP, but eth1 does not exist on lvs1."
 				p.wantVerdicts("without eth1 on lvs1", map[string]string{"lvs1": standby, "lvs2": standby})
 
 				two.setUplinkExists(false)
 				p.wantStableRoles("without eth1 on both")
-				nobody := "Not served: nobody has 198.51.100.100: eth1 does not exist on lvs2."
+				nobody := "Not served: no node holds 198.51.100.100: eth1 does not exist on lvs2."
 				p.wantVerdicts("without eth1 on both", map[string]string{"lvs1": nobody, "lvs2": nobody})
 
 				// The priorities survive the processes.
@@ -176,7 +176,7 @@ func TestHostWhoseKernelRefusesAnAddressGivesTheRoleUpOnce(t *testing.T) {
 		settle(3*time.Second + election)
 		p.wantMaster("after lvs1 cannot add the address", "lvs2")
 		p.wantStableRoles("after lvs1 cannot add the address")
-		standby := "Not redundant: lvs2 has the address, but cannot add 198.51.100.100/24: no room on lvs1."
+		standby := "Not redundant: lvs2 holds the VIP, but cannot add 198.51.100.100/24: no room on lvs1."
 		p.wantVerdicts("after that", map[string]string{"lvs1": standby, "lvs2": standby})
 
 		one.refuseUplinkAddress(nil)
@@ -328,7 +328,7 @@ func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
 				settle(4*time.Second + election)
 				p.wantMaster("after an error that lasts", "lvs2")
 				p.wantStableRoles("after an error that lasts")
-				standby := "Not redundant (edge): lvs2 has the address, but " + test.lacks + " on lvs1."
+				standby := "Not redundant (edge): lvs2 holds the VIP, but " + test.lacks + " on lvs1."
 				p.wantVerdicts("after an error that lasts", map[string]string{"lvs1": standby, "lvs2": standby})
 				if state := one.stateOf("inner"); state != vrrp.Master {
 					t.Errorf("lvs1 is %v of the other virtual router, which lacks nothing", state)
@@ -492,7 +492,7 @@ func TestBackupWithoutSchedulerCannotTakeOver(t *testing.T) {
 		settle(time.Second)
 		two.reportLinks()
 		settle(15 * time.Second)
-		want := "Not redundant: lvs1 has the address, but the kernel has no scheduler wlc for service web on lvs2."
+		want := "Not redundant: lvs1 holds the VIP, but the kernel has no scheduler wlc for service web on lvs2."
 		p.wantVerdicts("without the scheduler on lvs2", map[string]string{"lvs1": want, "lvs2": want})
 	})
 }

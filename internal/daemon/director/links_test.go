@@ -66,7 +66,7 @@ func TestMissingInterfaceIsNamed(t *testing.T) {
 		testenv.Must(t, err)
 		pair := s.Pair
 		missing := strings.Contains(pair.Text, "eth0 does not exist on lvs1")
-		if !missing || !strings.Contains(pair.Remedy, "it has ens18") {
+		if !missing || !strings.Contains(pair.Remedy, "which has ens18") {
 			t.Errorf("%s Remedy: %s", pair.Text, pair.Remedy)
 		}
 	})

@@ -119,7 +119,7 @@ func TestWaitingMaintenance(t *testing.T) {
 				settle(time.Minute)
 				wanted := []string{
 					"lvs1 will go into maintenance as soon as it can be reached: alice on lvs2 requested that 1m",
-					"ago (haldir maintenance off lvs1 replaces that)",
+					"ago (haldir maintenance off lvs1 replaces the request)",
 				}
 				for _, want := range wanted {
 					if got := two.problems(); !strings.Contains(got, want) {
@@ -133,7 +133,7 @@ func TestWaitingMaintenance(t *testing.T) {
 				end(p)
 				settle(3*pairsync.ExchangeInterval + election)
 				got := two.problems()
-				if strings.Contains(got, "as soon as") || strings.Contains(got, "does not share") {
+				if strings.Contains(got, "as soon as") || strings.Contains(got, "can't reach") {
 					t.Errorf("in the end, the problems are %q", got)
 				}
 				m := one.director.maintenance

@@ -71,7 +71,7 @@ func startSite(t *testing.T, settings setup, log *slog.Logger) *site {
 	s.background.Go(func() { s.sendRequests(t.Context()) })
 	settle(8 * time.Second)
 	if !one.serves() || two.hasAddress() {
-		t.Fatalf("after the start, %s has the address; lvs1 serves: %v", s.holder(), one.serves())
+		t.Fatalf("after the start, %s holds the VIP; lvs1 serves: %v", s.holder(), one.serves())
 	}
 	return s
 }

@@ -210,15 +210,15 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		p := startPair(t)
 		defer p.end()
 		healthy := map[string]string{
-			"lvs1": "OK: lvs1 has the address, lvs2 can take over.",
-			"lvs2": "OK: lvs1 has the address, lvs2 can take over.",
+			"lvs1": "OK: lvs1 holds the VIP, lvs2 can take over.",
+			"lvs2": "OK: lvs1 holds the VIP, lvs2 can take over.",
 		}
 		p.wantVerdicts("after the start", healthy)
 
 		p.kill("lvs2")
 		settle(threeIntervals)
 		p.wantVerdicts("after the death of the standby", map[string]string{
-			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent for",
+			"lvs1": "Not redundant: lvs1 holds the VIP, but lvs2 has been silent for",
 		})
 		p.start("lvs2")
 		settle(threeIntervals)
@@ -231,8 +231,8 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		}
 		settle(threeIntervals)
 		p.wantVerdicts("with the standby in maintenance", map[string]string{
-			"lvs1": "Not redundant: lvs1 has the address, but lvs2 is in maintenance (new kernel).",
-			"lvs2": "Not redundant: lvs1 has the address, but lvs2 is in maintenance (new kernel).",
+			"lvs1": "Not redundant: lvs1 holds the VIP, but lvs2 is in maintenance (new kernel).",
+			"lvs2": "Not redundant: lvs1 holds the VIP, but lvs2 is in maintenance (new kernel).",
 		})
 		if _, err := p.nodes["lvs2"].director.backend.Maintenance(alice, api.MaintenanceRequest{}); err != nil {
 			t.Fatal(err)
@@ -246,7 +246,7 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.wantVerdicts("right after the handover", map[string]string{
-			"lvs1": "Not redundant: lvs2 has the address, but lvs1 is in maintenance.",
+			"lvs1": "Not redundant: lvs2 holds the VIP, but lvs1 is in maintenance.",
 		})
 		if _, err := p.nodes["lvs1"].director.backend.Maintenance(alice, api.MaintenanceRequest{}); err != nil {
 			t.Fatal(err)
@@ -257,8 +257,8 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		p.wire.setCut(true)
 		settle(threeIntervals)
 		p.wantVerdicts("without messages", map[string]string{
-			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent for",
-			"lvs2": "OK: lvs1 has the address, lvs2 can take over.",
+			"lvs1": "Not redundant: lvs1 holds the VIP, but lvs2 has been silent for",
+			"lvs2": "OK: lvs1 holds the VIP, lvs2 can take over.",
 		})
 		p.wire.setCut(false)
 		settle(threeIntervals)
@@ -267,8 +267,8 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		p.wire.setCut(true)
 		settle(election + threeIntervals)
 		p.wantVerdicts("in a partition", map[string]string{
-			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent",
-			"lvs2": "Not redundant: lvs2 has the address, but lvs1 has been silent",
+			"lvs1": "Not redundant: lvs1 holds the VIP, but lvs2 has been silent",
+			"lvs2": "Not redundant: lvs2 holds the VIP, but lvs1 has been silent",
 		})
 		p.lan.Heal()
 		p.wire.setCut(false)
@@ -281,7 +281,7 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 		_ = frozen.endDirector()
 		settle(threeIntervals + time.Second)
 		p.wantVerdicts("with a frozen director", map[string]string{
-			"lvs1": "Not redundant: lvs1 has the address, but lvs2 has been silent for",
+			"lvs1": "Not redundant: lvs1 holds the VIP, but lvs2 has been silent for",
 		})
 		frozen.startDirector()
 		settle(threeIntervals)
@@ -308,7 +308,7 @@ func TestBothNodesJudgeThePair(t *testing.T) {
 			}
 		}
 		settle(threeIntervals)
-		nobody := "Not served: nobody has 192.0.2.100: lvs1 is in maintenance, lvs2 is in maintenance."
+		nobody := "Not served: no node holds 192.0.2.100: lvs1 is in maintenance, lvs2 is in maintenance."
 		p.wantVerdicts("with both in maintenance", map[string]string{"lvs1": nobody, "lvs2": nobody})
 	})
 }
@@ -336,7 +336,7 @@ func TestVerdictRightAfterTheEndOfANode(t *testing.T) {
 			other := peerOf[name]
 			ended := make(chan error, 1)
 			go func() { ended <- stopped.stopDirector() }()
-			verdict := "Not redundant: " + other + " has the address, but haldir was stopped on " + name + " "
+			verdict := "Not redundant: " + other + " holds the VIP, but haldir was stopped on " + name + " "
 			wantVerdictAndRemedy(other, verdict, "start haldir on "+name)
 			settle(10 * time.Second)
 			wantVerdictAndRemedy(other, verdict, "start haldir on "+name)
@@ -350,8 +350,8 @@ func TestVerdictRightAfterTheEndOfANode(t *testing.T) {
 		dead := p.nodes["lvs1"]
 		dead.killSpeaker()
 		dead.killDirector()
-		wantVerdictAndRemedy("lvs2", "Not redundant: lvs2 has the address, but lvs1 has been silent for 4",
-			"make sure that lvs1 is on")
+		wantVerdictAndRemedy("lvs2", "Not redundant: lvs2 holds the VIP, but lvs1 has been silent for 4",
+			"check that lvs1 is up")
 	})
 }
 
@@ -366,8 +366,8 @@ func TestAnAddressThatIsConfiguredOnOneNode(t *testing.T) {
 		p.nodes["lvs1"].reload(more)
 		settle(4 * time.Second)
 		p.wantVerdicts("after a reload of only the master", map[string]string{
-			"lvs1": "Not redundant: lvs1 has the address, but 192.0.2.103 is not configured on lvs2.",
-			"lvs2": "Not redundant: lvs1 has the address, but 192.0.2.103 is not configured on lvs2.",
+			"lvs1": "Not redundant: lvs1 holds the VIP, but 192.0.2.103 is not configured on lvs2.",
+			"lvs2": "Not redundant: lvs1 holds the VIP, but 192.0.2.103 is not configured on lvs2.",
 		})
 		alice := asUser(t.Context(), "alice")
 		result, err := p.nodes["lvs1"].director.backend.Failover(alice, api.FailoverRequest{})
@@ -379,7 +379,7 @@ func TestAnAddressThatIsConfiguredOnOneNode(t *testing.T) {
 		}
 		settle(4 * time.Second)
 		p.wantVerdicts("after a handover",
-			map[string]string{"lvs1": "Not served: nobody has 192.0.2.103: it is not configured on lvs2."})
+			map[string]string{"lvs1": "Not served: no node holds 192.0.2.103: it is not configured on lvs2."})
 	})
 }
 
@@ -468,8 +468,8 @@ func TestWithoutMessagesTheOtherNodeIsUnknown(t *testing.T) {
 		p.nodes["lvs1"].sendPool(healthcheck.Up)
 		settle(3 * election)
 		unheard := map[string]string{
-			"lvs1": "Unknown whether another node can take over: lvs1 has the address, but lvs2 has not been heard",
-			"lvs2": "OK: lvs1 has the address, lvs2 can take over.",
+			"lvs1": "Unknown whether another node can take over: lvs1 holds the VIP, but lvs2 has not been heard",
+			"lvs2": "OK: lvs1 holds the VIP, lvs2 can take over.",
 		}
 		p.wantVerdicts("behind a filter", unheard)
 		p.wire.mu.Lock()

@@ -149,7 +149,7 @@ func TestBothNodesNameAPortThatIsClosedOnOne(t *testing.T) {
 		settle(20 * time.Second)
 		tests := map[string]string{
 			"lvs1": "lvs2 at 192.0.2.2 does not receive the messages of this node",
-			"lvs2": "the adverts of lvs1 arrive, but its messages do not",
+			"lvs2": "adverts from lvs1 arrive but its status messages don't",
 		}
 		for name, want := range tests {
 			if got := p.nodes[name].problems(); !strings.Contains(got, want) {

@@ -119,7 +119,7 @@ func TestCorrectedFileIsNoProblem(t *testing.T) {
 		one.writeConfig(configText(51, 7))
 		one.reconfigure(api.ReconfigureRequest{Pair: true})
 		settle(pairsync.DefaultConfirm + 3*time.Second)
-		const remedy = "haldir reload --pair applies the file on both nodes"
+		const remedy = "haldir reload --pair applies that file on both nodes"
 		got := one.problems()
 		if !strings.Contains(got, fileDiffers) || !strings.Contains(got, remedy) {
 			t.Errorf("problems %q, want how to apply the file", got)

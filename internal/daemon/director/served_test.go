@@ -3,6 +3,7 @@ package director
 import (
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,7 +11,9 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -45,7 +48,7 @@ func TestPairWithoutItsServerIsNotServed(t *testing.T) {
 			{
 				one: healthcheck.Down,
 				two: healthcheck.Down,
-				verdict: "Not served: lvs1 has 192.0.2.100, " +
+				verdict: "Not served: lvs1 holds 192.0.2.100, " +
 					"but http 127.0.0.1:6443/healthz is down there. Served: false",
 			},
 			{
@@ -119,6 +122,33 @@ func TestAServiceWithClientsIsServed(t *testing.T) {
 			settle(4 * time.Second)
 			if got := state(); got != step.pool {
 				t.Errorf("with a connection in %s the pool is %s", step.connection, got)
+			}
+		}
+	})
+}
+
+func TestRemedyNamesARefusedCertificate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPairWith(t, func(n *testNode) {
+			n.config.VRRP[0].Track = []config.Tracker{checked}
+			n.config.Services = nil
+		})
+		defer p.end()
+		p.nodes["lvs1"].sendVerdict(checked.Target(), healthcheck.Up)
+		refused := healthcheck.Verdict{
+			ID:      checked.Target(),
+			Status:  healthcheck.Down,
+			Reason:  healthcheck.ReasonCertificate,
+			Since:   time.Now(),
+			Checked: time.Now(),
+		}
+		testenv.Must(t, p.nodes["lvs2"].atChecker.Send(checker.KindVerdict, refused.ID, refused))
+		settle(10 * time.Second)
+		for name, n := range p.nodes {
+			s, err := n.director.backend.Status(t.Context())
+			testenv.Must(t, err)
+			if !strings.HasPrefix(s.Pair.Remedy, "fix the TLS certificate that the tracker refuses on lvs2") {
+				t.Errorf("%s says: %s Remedy: %s", name, s.Pair.Text, s.Pair.Remedy)
 			}
 		}
 	})

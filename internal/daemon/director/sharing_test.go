@@ -256,12 +256,12 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 		}{
 			{
 				when: "without a key there",
-				want: "lvs2 does not share overrides: it does not accept connections on TCP port 9513",
+				want: "lvs2: it does not accept connections on TCP port 9513",
 			},
 			{
 				when: "with another key",
 				keys: []secret.Key{{ID: 1, Secret: "old"}},
-				want: "lvs2 does not share overrides: it has a different pair key",
+				want: "lvs2: it has a different pair key",
 			},
 		}
 		for _, step := range steps {
@@ -293,7 +293,7 @@ func TestDirectorsWithoutTheKeyShareNothing(t *testing.T) {
 			t.Errorf("problems %q, want why the key is not used", got)
 		}
 		got := two.problems()
-		if !strings.Contains(got, "lvs1 does not share overrides: it has no usable pair key") {
+		if !strings.Contains(got, "lvs1: it has no usable pair key") {
 			t.Errorf("problems of the other node: %q", got)
 		}
 		_, reloadErr := one.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{Pair: true})

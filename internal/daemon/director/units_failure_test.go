@@ -31,7 +31,7 @@ func TestUnitThatDiesAfterEachStartLeadsToAHandover(t *testing.T) {
 		defer p.end()
 		one := p.nodes["lvs1"]
 		const failure = "app.service has failed: cannot open /etc/dhcpd.conf"
-		const notServed = "Not served: lvs1 has 192.0.2.100, but " + failure + " there. Served: false"
+		const notServed = "Not served: lvs1 holds 192.0.2.100, but " + failure + " there. Served: false"
 		for range 40 { // also just after a start
 			if got := p.verdicts(); got != notServed {
 				t.Fatalf("verdict %q", got)
@@ -40,7 +40,7 @@ func TestUnitThatDiesAfterEachStartLeadsToAHandover(t *testing.T) {
 		}
 		settle(10 * time.Second)
 		s.wantRunning(t, "after half a minute", "", "app.service")
-		want := "Not redundant: lvs2 has the address, but the last start failed (" + failure + ") on lvs1."
+		want := "Not redundant: lvs2 holds the VIP, but the last start failed (" + failure + ") on lvs1."
 		if got := p.verdicts(); !strings.HasPrefix(got, want) {
 			t.Errorf("verdict %q, want %q", got, want)
 		}
@@ -62,7 +62,7 @@ func TestUnitThatDiesAfterEachStartLeadsToAHandover(t *testing.T) {
 		s.mu.Unlock()
 		settle(20 * time.Second)
 		got := p.verdicts()
-		if got != "OK: lvs1 has the address, lvs2 can take over. Served: true" {
+		if got != "OK: lvs1 holds the VIP, lvs2 can take over. Served: true" {
 			t.Errorf("verdict %q after the repair", got)
 		}
 	})
@@ -80,7 +80,7 @@ func TestUnitThatAnOperatorStopsStaysStoppedAndIsNotServed(t *testing.T) {
 		settle(2 * desired.MoveTimeout)
 		s.wantRunning(t, "a minute later", "", "")
 		got := p.verdicts()
-		if got != "Not served: lvs1 has 192.0.2.100, but app.service was stopped there. Served: false" {
+		if got != "Not served: lvs1 holds 192.0.2.100, but app.service was stopped there. Served: false" {
 			t.Errorf("verdict %q", got)
 		}
 	})
@@ -150,7 +150,7 @@ func TestFailedUnitIsReported(t *testing.T) {
 			n.answer = s.answersFor(n)
 		})
 		defer p.end()
-		const want = "Not served: lvs1 has 192.0.2.100, " +
+		const want = "Not served: lvs1 holds 192.0.2.100, " +
 			"but dhcpd.service did not start: cannot open /etc/dhcpd.conf there. Served: false"
 		if got := p.verdicts(); got != want {
 			t.Errorf("verdict %q, want %q", got, want)
@@ -160,7 +160,7 @@ func TestFailedUnitIsReported(t *testing.T) {
 		s.mu.Unlock()
 		settle(time.Minute)
 		got := p.verdicts()
-		if got != "OK: lvs1 has the address, lvs2 can take over. Served: true" {
+		if got != "OK: lvs1 holds the VIP, lvs2 can take over. Served: true" {
 			t.Errorf("verdict %q after the repair", got)
 		}
 	})
@@ -190,7 +190,7 @@ func TestMasterWhoseUnitFailsHandsOverOnce(t *testing.T) {
 			t.Errorf("problems at once: %q", got)
 		}
 		settle(unitsInterval + time.Second)
-		if got := p.verdicts(); !strings.HasPrefix(got, "Not served: lvs1 has") {
+		if got := p.verdicts(); !strings.HasPrefix(got, "Not served: lvs1 holds") {
 			t.Errorf("verdict %q", got)
 		}
 		settle(desired.MoveTimeout + 2*election)

@@ -346,7 +346,7 @@ func TestMasterStopsUnitsBeforeItYields(t *testing.T) {
 		}
 		for name, n := range p.nodes {
 			got, err := n.director.backend.Status(t.Context())
-			if err != nil || !strings.HasPrefix(got.Pair.Remedy, "end the unit on lvs1") {
+			if err != nil || !strings.HasPrefix(got.Pair.Remedy, "stop the unit on lvs1") {
 				t.Errorf("the remedy on %s is %q (%v)", name, got.Pair.Remedy, err)
 			}
 		}

@@ -13,12 +13,13 @@ func TestOneOutageDoesNotHideTheNext(t *testing.T) {
 		chat := &one.chat
 		two.minorDead.Store(true)
 		one.minorDead.Store(true)
-		chat.want(t, "the first outage", `Not served: lvs. has 192.0.2.101.*`)
+		chat.want(t, "the first outage", `Not served: lvs. holds 192.0.2.101.*`)
 
 		two.serverDead.Store(true)
 		one.serverDead.Store(true)
 		chat.want(t, "the second one",
-			`Not served: lvs. has 192.0.2.100.* This concerns edge. Still not served: staging.* Remedy: .*port 80 on .*`)
+			`Not served: lvs. holds 192.0.2.100.* This affects edge. Still not served: staging.* Remedy: `+
+				`.*port 80 on .*`)
 		one.reload()
 		one.upgrade()
 		two.upgrade()
@@ -28,7 +29,7 @@ func TestOneOutageDoesNotHideTheNext(t *testing.T) {
 		two.serverDead.Store(false)
 		chat.want(t, "its end", `Recovered: edge. Still not served: staging. Sent by lvs1.`)
 		two.powerOff()
-		chat.want(t, "the death of the backup", `Not redundant: .*lvs2 has been silent.* Remedy: make sure that lvs2 .*`)
+		chat.want(t, "the death of the backup", `Not redundant: .*lvs2 has been silent.* Remedy: check that lvs2 .*`)
 	})
 }
 
@@ -46,7 +47,7 @@ func TestAnOutageOfTheOnlyRouterDoesNotHideADeadBackup(t *testing.T) {
 			one.upgrade()
 			one.chat.want(t, "upgrades", "")
 			two.powerOff()
-			one.chat.want(t, "the death", ".*lvs2 has been silent.* Still not served: .* Remedy: make sure that lvs2 .*")
+			one.chat.want(t, "the death", ".*lvs2 has been silent.* Still not served: .* Remedy: check that lvs2 .*")
 		})
 	}
 }

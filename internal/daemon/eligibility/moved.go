@@ -45,7 +45,7 @@ func cloudPending(m peermsg.CloudMove, ago time.Duration) string {
 	case m.Problem == "":
 		return "is taking it"
 	case again <= 0:
-		return fmt.Sprintf("could not take it (%s), and tries again", m.Problem)
+		return fmt.Sprintf("could not take it (%s) and is trying again", m.Problem)
 	}
 	seconds := (again + time.Second - 1) / time.Second // rounded up
 	return fmt.Sprintf("could not take it (%s), next try in %d s", m.Problem, seconds)

@@ -68,7 +68,7 @@ func (r *Router) compareFirewalls() {
 	for _, other := range r.Members {
 		if port, found := slicesx.Find(closed, other.OpenPorts.Has); found {
 			master.Outage = fmt.Sprintf("port %s, which is open on %s, is closed", port, other.Node)
-			master.Remedy = fmt.Sprintf("accept port %s in the firewall of %s", port, master.Node)
+			master.Remedy = fmt.Sprintf("open port %s in the firewall on %s", port, master.Node)
 			return
 		}
 	}

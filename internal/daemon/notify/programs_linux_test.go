@@ -68,7 +68,7 @@ func TestMailProgramQueuesItsMail(t *testing.T) {
 
 	e := verdictEvent(Subject{Name: "edge", Topic: Verdict}, pairverdict.Change{Verdict: pairverdict.Verdict{
 		State:  api.PairNotServed,
-		Text:   "Not served: nobody has 192.0.2.100.",
+		Text:   "Not served: no node holds 192.0.2.100.",
 		Remedy: "start it",
 	}})
 	e.Node = "web2"
@@ -83,7 +83,7 @@ func TestMailProgramQueuesItsMail(t *testing.T) {
 		t.Fatalf("%v, status %d: %s", err, got.Exit, got.Output)
 	}
 	mail := m.Run(t, "postcat /var/spool/postfix/hold/*")
-	const subject = "Subject: Not served: nobody has 192.0.2.100. Since 00:00:00 UTC. Sent by web2. Remedy: start it"
+	const subject = "Subject: Not served: no node holds 192.0.2.100. Since 00:00:00 UTC. Sent by web2. Remedy: start it"
 	for _, want := range []string{"recipient: ops@example.org", subject} {
 		if !strings.Contains(mail, want) {
 			t.Errorf("no %q in\n%s", want, mail)

@@ -126,7 +126,7 @@ func reason(err error) string {
 		}
 	}
 	if isUnreachable(err) {
-		const remedy = "if it still runs, open that port in the firewalls of both nodes"
+		const remedy = "if haldir is still running there, open that port in both nodes' firewalls"
 		return fmt.Sprintf("it does not answer on TCP port %d%s", peermsg.Port, phrase.Remedy(remedy))
 	}
 	if cause := errors.Unwrap(err); cause != nil {
@@ -158,7 +158,7 @@ func (l *tlsLink) Client(other peermsg.Peer, by string) api.Partner {
 			return nil, err
 		}
 		if err != nil {
-			const remedy = "if it runs, copy the pair key there, and open the port in its firewall"
+			const remedy = "if haldir is running there, copy the pair key to it and open the port in its firewall"
 			return nil, fmt.Errorf("it does not accept connections on TCP port %d%s",
 				peermsg.Port, phrase.Remedy(remedy))
 		}

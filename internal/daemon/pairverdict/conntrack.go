@@ -12,7 +12,7 @@ func (f facts) withConntrack(state api.PairState, line, remedy string) (string, 
 		return line, remedy
 	}
 	line += " The conntrack table is full on " + nodes + ", so new connections and adverts are dropped."
-	raise := "raise nf_conntrack_max on " + nodes + ", where haldir status prints the command"
+	raise := "raise nf_conntrack_max on " + nodes + "; haldir status there prints the command"
 	if state == api.PairNotServed { // an outage may have a cause of its own
 		raise += phrase.IfSet("; if that is not enough: %s", remedy)
 	}

@@ -19,7 +19,7 @@ func TestFullConntrackTableIsNamedInPlaceOfTheFirewall(t *testing.T) {
 		if v.State != want || !namesTable || strings.Contains(v.Text, "firewall") {
 			t.Errorf("got %s with %q, want %s", v.State, v.Text, want)
 		}
-		if v.Remedy != "raise nf_conntrack_max on lvs1, where haldir status prints the command" {
+		if v.Remedy != "raise nf_conntrack_max on lvs1; haldir status there prints the command" {
 			t.Errorf("the remedy is %q", v.Remedy)
 		}
 	}

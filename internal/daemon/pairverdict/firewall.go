@@ -38,13 +38,13 @@ func (f facts) droppingFirewalls() string {
 	add := func(what string, drops func(eligibility.Node) bool) {
 		nodes := slicesx.Filter(f.Nodes, func(n eligibility.Node) bool { return drops(n) && f.firewallDrops(n) })
 		if len(nodes) == 1 {
-			all = append(all, "the firewall of "+nodes[0].Name+" drops "+what)
+			all = append(all, "the firewall on "+nodes[0].Name+" drops "+what)
 		} else if len(nodes) > 1 {
 			names := slicesx.Map(nodes, func(n eligibility.Node) string { return n.Name })
-			all = append(all, "the firewalls of "+list(names)+" drop "+what)
+			all = append(all, "the firewalls on "+list(names)+" drop "+what)
 		}
 	}
 	add("VRRP adverts (IP protocol 112)", func(n eligibility.Node) bool { return n.DropsReceived })
-	add("sent VRRP adverts (IP protocol 112)", func(n eligibility.Node) bool { return n.DropsSent })
+	add("outgoing VRRP adverts (IP protocol 112)", func(n eligibility.Node) bool { return n.DropsSent })
 	return join(all)
 }

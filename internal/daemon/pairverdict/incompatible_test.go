@@ -23,7 +23,7 @@ func TestDroppedAdvertsAreNamedInsteadOfAPort(t *testing.T) {
 
 	f.Nodes[1].LastMessage = time.Time{}
 	const want = "Unknown whether another node can take over: lvs1 serves, " +
-		"but lvs2 may be master unnoticed, because the adverts of 192.0.2.2 were dropped: authentication."
+		"but lvs2 may be master unnoticed, because adverts from 192.0.2.2 were dropped: authentication."
 	got := Judge(f)
 	if got.Text != want || got.Remedy != "the same authentication on all nodes" {
 		t.Errorf("a node without messages: %s Remedy: %s", got.Text, got.Remedy)

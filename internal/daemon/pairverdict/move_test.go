@@ -29,7 +29,7 @@ func TestRemedyNamesAMoveOnlyIfTheOtherNodeIsBetter(t *testing.T) {
 			backup: member{
 				OpenPorts: web, Trackers: peermsg.Failing, DownTrackers: hindrance.NamesOf("script primary"),
 			},
-			want: "run haldir failover --force on a if b can serve although script primary is down there",
+			want: "run haldir failover --force on a if b can serve even though script primary is down there",
 		},
 		"a maintenance": {
 			master:      member{Lack: dead},

@@ -31,7 +31,7 @@ func NewsOf(changed, unchanged []Part, pair api.PairState, since time.Time) *New
 	if news.Good {
 		news.Text = fmt.Sprintf("Recovered: %s.", names(changed, api.PairOK))
 	} else {
-		news.Text = fmt.Sprintf("%s This concerns %s.", worst.Text, names(changed, worst.State))
+		news.Text = fmt.Sprintf("%s This affects %s.", worst.Text, names(changed, worst.State))
 	}
 	for _, state := range slices.Backward(api.PairStates()) {
 		if state != worst.State {

@@ -28,9 +28,9 @@ func TestEachPartHasItsOwnStateAndRemedy(t *testing.T) {
 		t.Fatalf("parts %q, want %q", got, want)
 	}
 	web := NewsOf(parts[:1], parts[1:], api.PairNotServed, now)
-	const text = "Not served: too few real servers of web answer clients. This concerns service web. " +
+	const text = "Not served: too few real servers of web answer clients. This affects service web. " +
 		"Still not served: inside."
-	if web.Text != text || !strings.HasPrefix(web.Remedy, "repair the real servers") {
+	if web.Text != text || !strings.HasPrefix(web.Remedy, "fix the real servers") {
 		t.Errorf("the news of web is %+v", web)
 	}
 	if remedy := parts[3].Remedy; !strings.HasPrefix(remedy, "start ") {

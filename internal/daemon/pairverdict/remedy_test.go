@@ -32,7 +32,7 @@ func faults() map[string]fault {
 		},
 		"silent standby": {
 			change: silenceBackup,
-			want:   "make sure that lvs2 is on",
+			want:   "check that lvs2 is up",
 		},
 		"standby not heard yet": {
 			change: func(f *eligibility.Facts) {
@@ -58,13 +58,13 @@ func faults() map[string]fault {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[1].Ineligible = ineligibleByTracker("tracker uplink is down")
 			},
-			want: "repair lvs2: tracker uplink is down;",
+			want: "fix the problem on lvs2: tracker uplink is down;",
 		},
 		"drained standby": {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[1].Ineligible = hindrance.Of(hindrance.Tracker, "file /etc/haldir/drain")
 			},
-			want: "if lvs2 is not kept out on purpose",
+			want: "unless you took lvs2 out of service on purpose",
 		},
 		"replica without the key": {
 			change: func(f *eligibility.Facts) {
@@ -88,7 +88,7 @@ func faults() map[string]fault {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[1].Lack = hindrance.Of(hindrance.FailedBefore, "a.service")
 			},
-			want: "systemctl status a.service on lvs2 shows the cause; fix it, then run haldir reload there",
+			want: "run systemctl status a.service on lvs2 to find the cause, fix it, then run haldir reload there",
 		},
 		"unit that fails on both": {
 			change: func(f *eligibility.Facts) {
@@ -97,7 +97,7 @@ func faults() map[string]fault {
 					{Node: "lvs2", Master: true, Lack: hindrance.Of(hindrance.UnitFailed, "a.service")},
 				}
 			},
-			want: "systemctl status a.service on lvs2 shows the cause",
+			want: "run systemctl status a.service on lvs2 to find the cause",
 		},
 		"cloud that refused the standby": {
 			change: func(f *eligibility.Facts) {
@@ -140,11 +140,11 @@ func faults() map[string]fault {
 		},
 		"other configuration": {
 			change: func(f *eligibility.Facts) { f.Nodes[1].OtherConfig = true },
-			want:   "install the same file",
+			want:   "install the same config",
 		},
 		"firewall of the standby": {
 			change: func(f *eligibility.Facts) { f.Nodes[1].DropsReceived = true },
-			want:   "accept VRRP",
+			want:   "allow VRRP",
 		},
 		"silent standby in maintenance": {
 			change: func(f *eligibility.Facts) {
@@ -166,7 +166,7 @@ func faults() map[string]fault {
 				f.Routers[0].Members[1].Master = true
 				f.Routers[0].Members[1].AnswersARPOnly = true
 			},
-			want: "if this lasts, the address was probably added by hand or by another program on lvs2, " +
+			want: "if this lasts, the VIP was probably added by hand or by another program on lvs2, " +
 				"and haldir doctor there",
 		},
 		"missing interface": {
@@ -181,7 +181,7 @@ func faults() map[string]fault {
 					}
 				}
 			},
-			want: "if the name is wrong, correct interface in the configuration of lvs1 (it has eth0 and eth1) " +
+			want: "if the name is wrong, fix the interface setting on lvs1 (which has eth0 and eth1) " +
 				"and run haldir reload there; otherwise set up ens3",
 		},
 		"two masters": {
@@ -199,14 +199,14 @@ func faults() map[string]fault {
 			change: func(f *eligibility.Facts) {
 				f.Nodes[0].Unserved = []string{"web"}
 			},
-			want: "lvs2 reaches them: run haldir failover on lvs1",
+			want: "lvs2 can reach the real servers, so run haldir failover on lvs1",
 		},
 		"no answer at the virtual address": {
 			change: func(f *eligibility.Facts) {
 				f.Nodes[0].Unserved = []string{"web"}
 				f.Unreached = []string{"web"}
 			},
-			want: "repair the real servers",
+			want: "fix the real servers",
 		},
 		"real server that answers ARP": {
 			change: func(f *eligibility.Facts) { f.Routers[0].ConflictServer = "192.0.2.11" },
@@ -230,7 +230,7 @@ func faults() map[string]fault {
 				f.Nodes[0].Unserved = []string{"web"}
 				f.Nodes[1].Unserved = []string{"web"}
 			},
-			want: "repair the real servers",
+			want: "fix the real servers",
 		},
 		"server of the master down": {
 			change: func(f *eligibility.Facts) {
@@ -246,44 +246,44 @@ func faults() map[string]fault {
 				members[0].Lack = hindrance.Of(hindrance.ServerNeverUp, "process haproxy")
 				members[1].Lack = hindrance.Of(hindrance.ServerNeverUp, "process haproxy")
 			},
-			want: "start haproxy on lvs2, or correct the tracker",
+			want: "start haproxy on lvs2, or fix the tracker",
 		},
 		"checked server down": {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[0].Lack = serversDown("tcp 127.0.0.1:80")
 			},
-			want: "start or repair the program for port 80 on lvs1",
+			want: "start or fix the service for port 80 on lvs1",
 		},
 		"wrong answers": {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[0].Lack = serversDown("http [::1]:8080/health")
 			},
-			want: "start or repair the program for port 8080 on lvs1",
+			want: "start or fix the service for port 8080 on lvs1",
 		},
 		"named check": {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[0].Lack = serversDown("the shop")
 			},
-			want: "start or repair the program that the shop checks on lvs1",
+			want: "start or fix the service that the shop checks on lvs1",
 		},
 		"two servers down": {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[0].Lack = serversDown("tcp 127.0.0.1:80", "process haproxy")
 			},
-			want: "start or repair the program for port 80 and haproxy on lvs1",
+			want: "start or fix the service for port 80 and haproxy on lvs1",
 		},
 		"this node lacks ipvs": {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[0].Lack = hostFault("the kernel has no ip_vs")
 			},
-			want: "repair lvs1: the kernel has no ip_vs",
+			want: "fix the problem on lvs1: the kernel has no ip_vs",
 		},
 		"two masters with different files": {
 			change: func(f *eligibility.Facts) {
 				f.Routers[0].Members[1].Master = true
 				f.Nodes[1].OtherConfig = true
 			},
-			want: "compare the configuration files of the nodes, such as their router_id; " +
+			want: "compare the nodes' configs, especially router_id; " +
 				"if two masters remain, the network probably drops multicast",
 		},
 		"no master, one silent": {
@@ -291,7 +291,7 @@ func faults() map[string]fault {
 				barMaster(f)
 				silenceBackup(f)
 			},
-			want: "make sure that lvs2 is on",
+			want: "check that lvs2 is up",
 		},
 		"other configuration, with a key": {
 			change: func(f *eligibility.Facts) {
@@ -313,7 +313,7 @@ func faults() map[string]fault {
 				f.Routers[0].Members[0].Lack = hindrance.Of(hindrance.ServerNeverUp, "process haproxy")
 				f.Unconfirmed = true
 			},
-			want: "if the unconfirmed change is the cause, run haldir rollback; otherwise start haproxy on lvs1",
+			want: "if the unconfirmed config change is the cause, run haldir rollback; otherwise start haproxy on lvs1",
 		},
 		"no master, one in maintenance": {
 			change: func(f *eligibility.Facts) {

@@ -12,32 +12,36 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// repairOf returns how to repair a node, and whether only a server has to be started there. The argument here is true
-// for the local node, whose status the user has just read.
-func repairOf(r eligibility.Router, member eligibility.Member, here bool) (step string, server bool) {
-	details := "; haldir status there has the details"
-	if here {
+// repairOf returns how to repair a node, and whether only a server has to be started there. It doesn't point to the
+// status of the local node, which the user has just read.
+func repairOf(r eligibility.Router, member eligibility.Member, n eligibility.Node) (step string, server bool) {
+	details := "; haldir status there shows the details"
+	if n.Here {
 		details = ""
 	}
 	lacksInterface := len(member.Interfaces) > 0
 	if lacksInterface {
-		const advice = "if the name is wrong, correct interface in the configuration of %s (it has %s) " +
-			"and run haldir reload there; otherwise set up %s"
+		const advice = "if the name is wrong, fix the interface setting on %s (which has %s) and run haldir reload " +
+			"there; otherwise set up %s"
 		return fmt.Sprintf(advice, member.Node, list(member.Interfaces), member.Ineligible.Subjects.First()), false
 	}
 	if step := repairResource(member); step != "" {
 		return step, false
 	}
 	if member.Lack.Is(hindrance.ServerDown, hindrance.ServerNeverUp) {
+		if refusesCertificates(r, member, n) {
+			const advice = "fix the TLS certificate that the tracker refuses on %s, or set ca or sni in its check%s"
+			return fmt.Sprintf(advice, member.Node, details), true
+		}
 		return startServers(r, member), true
 	}
 	if lacksNothing(member) && drained(r, member) {
-		return fmt.Sprintf("if %s is not kept out on purpose, correct this there: %s%s",
-			member.Node, member.Ineligible, details), false
+		return fmt.Sprintf("unless you took %s out of service on purpose, find out why %s there%s",
+			member.Node, phraseOf(member.Ineligible), details), false
 	}
 	cause := cmp.Or(member.Lack, member.MissingAddress, member.Ineligible)
-	what := cmp.Or(phraseOf(cause), "it takes no part in the election")
-	return fmt.Sprintf("repair %s: %s%s", member.Node, what, details), false
+	what := cmp.Or(phraseOf(cause), "it is not taking part in the election")
+	return fmt.Sprintf("fix the problem on %s: %s%s", member.Node, what, details), false
 }
 
 // trackerOf returns the tracker with a name. It is zero if only the configuration of another node has it.
@@ -56,6 +60,14 @@ func drained(r eligibility.Router, member eligibility.Member) bool {
 	return kind == config.TrackFile || kind == config.TrackNumber || kind == config.TrackScript
 }
 
+// refusesCertificates reports whether the servers that count as down on a node are all running, and their trackers
+// fail only because of a certificate.
+func refusesCertificates(r eligibility.Router, member eligibility.Member, n eligibility.Node) bool {
+	names := member.Lack.Subjects.All()
+	hasOtherCause := func(name string) bool { return !slices.Contains(n.BadCertificates, trackerOf(r, name).Target()) }
+	return len(names) > 0 && !slices.ContainsFunc(names, hasOtherCause)
+}
+
 // leaderPaths are the last elements of the paths whose check a healthy replica fails.
 var leaderPaths = []string{"primary", "leader", "master", "read-write"}
 
@@ -71,11 +83,11 @@ func startServers(r eligibility.Router, member eligibility.Member) string {
 			servers = append(servers, t.Subject)
 			continue
 		case t.Check != nil && t.Check.Port != 0:
-			servers = append(servers, fmt.Sprintf("the program for port %d", t.Check.Port))
+			servers = append(servers, fmt.Sprintf("the service for port %d", t.Check.Port))
 		default:
-			servers = append(servers, "the program that "+name+" checks")
+			servers = append(servers, "the service that "+name+" checks")
 		}
-		verb = "start or repair " // the server might be running, but hang or give wrong answers
+		verb = "start or fix " // the server might be running, but hang or give wrong answers
 		checksLeadership := slices.Contains(leaderPaths, path.Base(t.Subject))
 		replica = replica || checksLeadership
 	}
@@ -84,7 +96,7 @@ func startServers(r eligibility.Router, member eligibility.Member) string {
 	case replica && !member.Master && !member.Leader:
 		return "if " + member.Node + " is a replica, add leader = true to the tracker; otherwise " + step
 	case member.Lack.Is(hindrance.ServerNeverUp):
-		return step + ", or correct the tracker"
+		return step + ", or fix the tracker"
 	}
 	return step
 }
@@ -97,11 +109,11 @@ func repairResource(member eligibility.Member) string {
 		return fmt.Sprintf("run systemctl start %s on %s", unit, member.Node)
 	case member.Lack.Is(hindrance.UnitElsewhere):
 		other := cmp.Or(member.Lack.Subjects.First(), "the other node")
-		return fmt.Sprintf("end the unit on %s with systemctl kill, or switch %s off", other, other)
+		return fmt.Sprintf("stop the unit on %s with systemctl kill, or power off %s", other, other)
 	case member.Lack.Is(hindrance.UnitFailed):
-		return fmt.Sprintf("systemctl status %s on %s shows the cause", unit, member.Node)
+		return fmt.Sprintf("run systemctl status %s on %s to find the cause", unit, member.Node)
 	case member.Lack.Is(hindrance.FailedBefore) && unit != "":
-		return fmt.Sprintf("systemctl status %s on %s shows the cause; fix it, then run haldir reload there",
+		return fmt.Sprintf("run systemctl status %s on %s to find the cause, fix it, then run haldir reload there",
 			unit, member.Node)
 	case member.Lack.Is(hindrance.FailedBefore):
 		return fmt.Sprintf("fix the cause on %s, then run haldir reload there", member.Node)

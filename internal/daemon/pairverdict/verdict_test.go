@@ -97,8 +97,8 @@ func TestVerdict(t *testing.T) {
 				f.Routers[0].Members[1].Leader = true
 			},
 			state: api.PairNotServed,
-			lines: []string{"Not served: nobody has 192.0.2.100: " +
-				"lvs1 is not the leader, lvs2 waits to take over as the leader."},
+			lines: []string{"Not served: no node holds 192.0.2.100: " +
+				"lvs1 is not the leader, lvs2 is waiting to take over as the leader."},
 		},
 		{
 			name: "no leader",
@@ -112,7 +112,7 @@ func TestVerdict(t *testing.T) {
 				}}
 			},
 			state: api.PairNotServed,
-			lines: []string{"Not served: nobody has 192.0.2.100: lvs1 is not the leader, lvs2 is not the leader."},
+			lines: []string{"Not served: no node holds 192.0.2.100: lvs1 is not the leader, lvs2 is not the leader."},
 		},
 		{
 			name:   "the standby is dead",
@@ -125,8 +125,8 @@ func TestVerdict(t *testing.T) {
 			change: func(f *eligibility.Facts) { f.Nodes[1].LastMessage = time.Time{} },
 			state:  api.PairUnknown,
 			lines: []string{"Unknown whether another node can take over: lvs1 serves, " +
-				"but lvs2 has not been heard since this node started 1 h ago: " +
-				"it does not run haldir, or UDP port 9513 is filtered."},
+				"but lvs2 has not been heard from since this node started 1 h ago: " +
+				"haldir isn't running there, or UDP port 9513 is blocked."},
 		},
 		{
 			name: "haldir has just begun",
@@ -135,7 +135,8 @@ func TestVerdict(t *testing.T) {
 				f.Since = now.Add(-time.Second)
 			},
 			state: api.PairUnknown,
-			lines: []string{"Unknown whether another node can take over: lvs1 serves, but lvs2 has not been heard yet."},
+			lines: []string{"Unknown whether another node can take over: lvs1 serves, " +
+				"but lvs2 has not been heard from yet."},
 		},
 		{
 			name: "the standby is in maintenance",
@@ -183,7 +184,7 @@ func TestVerdict(t *testing.T) {
 				f.Routers[1].Members[0].MissingAddress = hindrance.Of(hindrance.Address, "192.0.2.103").Described("is missing")
 			},
 			state: api.PairNotServed,
-			lines: []string{"Not served: nobody has 192.0.2.103: it is missing on lvs1."},
+			lines: []string{"Not served: no node holds 192.0.2.103: it is missing on lvs1."},
 		},
 		{
 			name: "the master cannot have an address",
@@ -192,7 +193,7 @@ func TestVerdict(t *testing.T) {
 				f.Routers[1].Members[0].LackedAddress = netip.MustParseAddr("192.0.2.103")
 			},
 			state: api.PairNotServed,
-			lines: []string{"Not served: nobody has 192.0.2.103: eth1 does not exist on lvs1."},
+			lines: []string{"Not served: no node holds 192.0.2.103: eth1 does not exist on lvs1."},
 		},
 		{
 			name: "the master cannot load a service",
@@ -200,7 +201,7 @@ func TestVerdict(t *testing.T) {
 				f.Routers[1].Members[0].Lack = hostFault("ip_vs_mh is missing")
 			},
 			state: api.PairNotServed,
-			lines: []string{"Not served: lvs1 has 192.0.2.101, but ip_vs_mh is missing there."},
+			lines: []string{"Not served: lvs1 holds 192.0.2.101, but ip_vs_mh is missing there."},
 		},
 		{
 			name: "the standby could not have an address",
@@ -222,7 +223,7 @@ func TestVerdict(t *testing.T) {
 				}
 			},
 			state: api.PairNotServed,
-			lines: []string{"Not served: lvs1 has 192.0.2.100 and 192.0.2.101, but process haproxy is down there."},
+			lines: []string{"Not served: lvs1 holds 192.0.2.100 and 192.0.2.101, but process haproxy is down there."},
 		},
 		{
 			name: "the server of the standby is down",
@@ -242,7 +243,7 @@ func TestVerdict(t *testing.T) {
 				f.Routers[0].Unverified = true
 			},
 			state: api.PairOK,
-			lines: []string{"OK: lvs1 has the address, lvs2 can take over."},
+			lines: []string{"OK: lvs1 holds the VIP, lvs2 can take over."},
 		},
 		{
 			name: "the standby has just started",
@@ -295,7 +296,7 @@ func TestVerdict(t *testing.T) {
 			change: func(f *eligibility.Facts) { f.Nodes[1].DropsReceived = true },
 			state:  api.PairDiffers,
 			lines: []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, " +
-				"but the firewall of lvs2 drops VRRP adverts (IP protocol 112)."},
+				"but the firewall on lvs2 drops VRRP adverts (IP protocol 112)."},
 		},
 		{
 			name: "both firewalls drop adverts",
@@ -305,7 +306,7 @@ func TestVerdict(t *testing.T) {
 			},
 			state: api.PairDiffers,
 			lines: []string{"Redundant with a difference: lvs1 serves, lvs2 can take over, " +
-				"but the firewalls of lvs1 and lvs2 drop VRRP adverts (IP protocol 112)."},
+				"but the firewalls on lvs1 and lvs2 drop VRRP adverts (IP protocol 112)."},
 		},
 		{
 			name: "the firewall of a silent standby",
@@ -335,7 +336,7 @@ func TestVerdict(t *testing.T) {
 			},
 			state: api.PairTwoMasters,
 			lines: []string{"Two masters: lvs1 and lvs2 are master, " +
-				"and the firewall of lvs1 drops sent VRRP adverts (IP protocol 112)."},
+				"and the firewall on lvs1 drops outgoing VRRP adverts (IP protocol 112)."},
 		},
 		{
 			name:   "two masters",
@@ -362,7 +363,8 @@ func TestVerdict(t *testing.T) {
 				}
 			},
 			state: api.PairNotServed,
-			lines: []string{"Not served: nobody has 192.0.2.100 and 192.0.2.101: lvs1 is in maintenance, tracker uplink is down on lvs2."},
+			lines: []string{"Not served: no node holds 192.0.2.100 and 192.0.2.101: lvs1 is in maintenance, " +
+				"tracker uplink is down on lvs2."},
 		},
 		{
 			name: "this node hears no other node",
@@ -386,7 +388,8 @@ func TestVerdict(t *testing.T) {
 				}
 			},
 			state: api.PairNotServed,
-			lines: []string{"Not served: nobody has 192.0.2.100 and 192.0.2.101: link down on lvs1, tracker uplink is down on lvs2."},
+			lines: []string{"Not served: no node holds 192.0.2.100 and 192.0.2.101: link down on lvs1, " +
+				"tracker uplink is down on lvs2."},
 		},
 		{
 			name: "no real servers on either",
@@ -410,7 +413,7 @@ func TestVerdict(t *testing.T) {
 			name:   "clients fail",
 			change: func(f *eligibility.Facts) { f.Routers[0].Members[0].Outage = "connections to web do not complete" },
 			state:  api.PairNotServed,
-			lines:  []string{"Not served: lvs1 has 192.0.2.100, but connections to web do not complete there."},
+			lines:  []string{"Not served: lvs1 holds 192.0.2.100, but connections to web do not complete there."},
 		},
 		{
 			name: "one network is lost",
@@ -420,7 +423,7 @@ func TestVerdict(t *testing.T) {
 				f.Routers[0].LostBetween = "lvs1 and lvs2"
 			},
 			state: api.PairNotRedundant,
-			lines: []string{"Not redundant: lvs1 has the address, but lvs1 and lvs2 no longer hear each other on eth1."},
+			lines: []string{"Not redundant: lvs1 holds the VIP, but lvs1 and lvs2 no longer hear each other on eth1."},
 		},
 		{
 			name: "a real server answers ARP",

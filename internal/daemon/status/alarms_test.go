@@ -47,7 +47,10 @@ func TestSilentThirdNodeIsAProblem(t *testing.T) {
 		third.Maintenance = test.maintenance
 		v.Peers = []peermsg.Peer{theBackup(v), third}
 		problems := v.Status().Problems
-		got := slices.ContainsFunc(problems, func(p string) bool { return strings.HasPrefix(p, "no messages of lvs3") })
+		got := slices.ContainsFunc(problems, func(p string) bool {
+			return strings.HasPrefix(p, "no messages are "+
+				"arriving from lvs3")
+		})
 		if got != test.want {
 			t.Errorf("%s: the problems are %q", name, problems)
 		}

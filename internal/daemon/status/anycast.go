@@ -157,7 +157,7 @@ func anycastProblems(addf func(string, ...any), a api.AnycastStatus) {
 		case t.Warning:
 			addf("%s: %s: %s", what, t.Name, result(t))
 		case t.Stale:
-			addf("%s: %s has not been checked lately", what, t.Name)
+			addf("%s: %s has not been checked recently", what, t.Name)
 		}
 	}
 	for _, address := range a.Addresses {

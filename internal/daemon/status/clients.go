@@ -98,9 +98,9 @@ func trafficProblems(addf func(string, ...any), what string, s api.ServiceStatus
 	if s.Sorry != nil {
 		servers = append(servers, *s.Sorry)
 	}
-	failure := "connections of clients did not complete"
+	failure := "client connections did not complete"
 	if s.Protocol == "udp" {
-		failure = "datagrams of clients got no answer"
+		failure = "client datagrams got no reply"
 	}
 	for _, r := range servers {
 		if r.Traffic.Fails() {

@@ -19,7 +19,8 @@ func TestFullServiceIsAProblem(t *testing.T) {
 	var v View
 	full := v.traffic(config.Service{}, clientwatch.Outcome{Full: true})
 	trafficProblems(addf, "web", api.ServiceStatus{Traffic: full})
-	if !strings.HasPrefix(got, "web: all real servers have reached their upper limit (remedy: raise upper") {
+	if !strings.HasPrefix(got, "web: all real servers have reached their upper limit (remedy: "+
+		"raise the upper setting") {
 		t.Errorf("the problems are %q", got)
 	}
 }

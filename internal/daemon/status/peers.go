@@ -175,7 +175,8 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			advertises := slices.ContainsFunc(senders, isItsAddress)
 			longSilent := d.Age.Duration() > startTime
 			if d.Sharing != nil && longSilent && advertises {
-				addf("the adverts of %s arrive, but its messages do not, so overrides are not shared%s",
+				addf("adverts from %s arrive but its status messages don't, "+
+					"so commands such as drain and maintenance can't reach it%s",
 					d.Node, phrase.Remedyf("open UDP port %d; haldir check --director shows how", peermsg.Port))
 			}
 			continue
@@ -199,7 +200,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 		}
 		unshared := d.Sharing != nil && d.Sharing.Problem != "" && d.Sharing.Problem != api.PartnerSilent
 		if unshared && d.Known.Duration() > startTime {
-			addf("%s does not share overrides: %s", d.Node, d.Sharing.Problem)
+			addf("commands such as drain and reload --pair can't reach %s: %s", d.Node, d.Sharing.Problem)
 		}
 		for _, j := range d.Judgements {
 			addf("the check %s is %s on %s, but %s here", j.Target, j.Theirs, d.Node, j.Ours)
@@ -208,7 +209,8 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			overrideProblem(addf, d, o)
 		}
 		for _, address := range v.unheard(d) {
-			addf("%s has not heard the announcements of %s: check whether the network between the nodes filters them",
+			addf("%s has not heard the announcements for %s: check whether the network between the nodes filters "+
+				"gratuitous ARP or neighbor advertisements",
 				d.Node, address)
 		}
 	}
@@ -226,23 +228,23 @@ func (v *View) silentNodeProblems(addf func(string, ...any)) {
 		heard := last != nil && !last.Silent(v.Now)
 		announced := last != nil && last.Maintenance
 		if name != v.Config.Node && !heard && !announced {
-			addf("no messages of %s arrive%s",
-				name, phrase.Remedy("make sure that it is on, connected and runs haldir"))
+			addf("no messages are arriving from %s%s",
+				name, phrase.Remedy("check that it is up, reachable and running haldir"))
 		}
 	}
 }
 
 // configProblems adds how the configuration of another director differs.
 func (v *View) configProblems(addf func(string, ...any), d api.DirectorStatus) {
-	remedy := "install the same files on both nodes, and reload"
+	remedy := "install the same config on both nodes and reload"
 	if d.Sharing != nil {
-		remedy = "run haldir reload --pair on the node that has the right files"
+		remedy = "run haldir reload --pair on the node with the right config"
 	}
 	addf("%s has a different configuration (%.8s, here %.8s)%s",
 		d.Node, d.Digest, v.Config.Digest(), phrase.Remedy(remedy))
 	for i, line := range d.Differences {
 		if i == maxDifferences {
-			addf("%s differs from this node: %d more differences (haldir status --json has all)",
+			addf("%s differs from this node: %d more differences (haldir status --json lists them all)",
 				d.Node, len(d.Differences)-i)
 			break
 		}
@@ -262,12 +264,12 @@ func overrideProblem(addf func(string, ...any), d api.DirectorStatus, o api.Othe
 	command := fmt.Sprintf("haldir %s %s %s %s", action, o.Service, o.Real, weight)
 	command = strings.TrimSpace(command) // most actions have no weight
 	remedy := fmt.Sprintf("run %s on %s too, or undo it; "+
-		"with a key from haldir pair key, one command applies to both nodes",
+		"with a pair key (see haldir pair key), one command applies to both nodes",
 		command, other)
 	if d.Sharing != nil {
-		remedy = "set or end it again, without --here"
+		remedy = "set or undo it again without --here"
 	}
-	addf("the override %q of real server %s of service %q is set %s: a takeover changes it%s",
+	addf("the override %q of real server %s of service %q is set %s, so a failover would change it%s",
 		o.What, o.Real, o.Service, where, phrase.Remedy(remedy))
 }
 
@@ -281,11 +283,11 @@ func (v *View) waitingMaintenance(addf func(string, ...any)) {
 		}
 		what := "go into maintenance"
 		if o.Revoked {
-			what = "end its maintenance"
+			what = "leave maintenance"
 		}
 		ago := v.Now.Sub(o.At).Round(time.Second)
 		oppositeCommand := api.MaintenanceCommand(o.Revoked, o.Real)
-		addf("%s will %s as soon as it can be reached: %s requested that %s ago (%s replaces that)",
+		addf("%s will %s as soon as it can be reached: %s requested that %s ago (%s replaces the request)",
 			o.Real, what, o.By, ago, oppositeCommand)
 	}
 }

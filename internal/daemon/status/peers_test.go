@@ -128,7 +128,8 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 				drain := api.Override{What: "drain", At: noon.Add(-time.Minute)}
 				v.Overrides = desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: drain}}
 			},
-			want: `the override "drain" of real server 192.0.2.11 of service "web" is set here but not on lvs2: a takeover changes it (remedy: run haldir drain web 192.0.2.11 on lvs2 too,`,
+			want: `the override "drain" of real server 192.0.2.11 of service "web" is set here but not on lvs2, ` +
+				`so a failover would change it (remedy: run haldir drain web 192.0.2.11 on lvs2 too,`,
 		},
 		"order here just now": {
 			spoil: func(v *View, _ *peermsg.Peer) {
@@ -196,11 +197,11 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 		},
 		"not heard": {
 			spoil: func(_ *View, p *peermsg.Peer) { p.Announcements = nil },
-			want:  "lvs2 has not heard the announcements of 192.0.2.100",
+			want:  "lvs2 has not heard the announcements for 192.0.2.100",
 		},
 		"heard long before": {
 			spoil: func(_ *View, p *peermsg.Peer) { p.Announcements[0].AgeMS = 60_000 },
-			want:  "lvs2 has not heard the announcements of 192.0.2.100",
+			want:  "lvs2 has not heard the announcements for 192.0.2.100",
 		},
 		"not heard yet": {
 			spoil: func(v *View, p *peermsg.Peer) {
@@ -220,7 +221,7 @@ func TestPeersDifferencesAreProblems(t *testing.T) {
 				p.Announcements = nil
 				p.Last = noon.Add(-time.Minute)
 			},
-			want: "Not redundant: lvs1 has the address, but lvs2 has been silent for 1 min.",
+			want: "Not redundant: lvs1 holds the VIP, but lvs2 has been silent for 1 min.",
 		},
 		"not heard, it began later": {
 			spoil: func(_ *View, p *peermsg.Peer) {

@@ -65,9 +65,11 @@ func TestDifferentHostNameIsAProblem(t *testing.T) {
 		"given otherwise": {host: ""},
 		"unknown": {
 			host: "db7",
-			want: `this host is called db7 now, and haldir runs as lvs1: the next start of haldir will be refused, because no priority names db7 (remedy: the old host name, --node lvs1, or [node] name = "lvs1"`,
+			want: `the host name is now db7, but haldir is running as lvs1: haldir will refuse to start next time, ` +
+				`because priority does not list db7 (remedy: restore the old host name, ` +
+				`start haldir with --node lvs1, or set [node] name = "lvs1"`,
 		},
-		"of the other node":    {host: "lvs2", want: "will give it the priorities of lvs2"},
+		"of the other node":    {host: "lvs2", want: "will use the priorities of lvs2"},
 		"with equal priorites": {host: "db7", all: 100},
 	}
 	for name, test := range tests {
@@ -77,7 +79,7 @@ func TestDifferentHostNameIsAProblem(t *testing.T) {
 			v.Config.VRRP[0].Priorities = config.Priorities{All: test.all}
 		}
 		problems := strings.Join(v.Status().Problems, "\n")
-		blamesName := strings.Contains(problems, "this host is called")
+		blamesName := strings.Contains(problems, "the host name is now")
 		wantProblem := test.want != ""
 		if blamesName != wantProblem || !strings.Contains(problems, test.want) {
 			t.Errorf("%s: problems %q, want %q", name, problems, test.want)
@@ -197,7 +199,7 @@ func TestUnknownPeerIsNoProblem(t *testing.T) {
 
 // keepalived drops signed adverts if the clocks differ by 5 s. Between two directors clocks do not matter.
 func TestClockOfKeepalivedIsReportedInTime(t *testing.T) {
-	const warning = "differs by 3s: keepalived drops the adverts of this node if the difference is 5s or more"
+	const warning = "differs by 3s: keepalived drops this node's adverts if the difference is 5s or more"
 	tests := []struct {
 		ahead    time.Duration
 		director bool
@@ -280,7 +282,8 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 				v.Speaker.Value.Routers[0].State = vrrp.Backup
 				v.Addresses.Value[0].Ours = false
 			},
-			want: "by hand or by another program, and draws clients away: choose a different virtual address",
+			want: "by hand or by another program, and diverts clients from the master: " +
+				"choose a different virtual address",
 		},
 		"service missing": {
 			spoil: func(v *View) { v.Table.Value = nil },
@@ -316,7 +319,7 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 				old.Checked = noon.Add(-time.Minute)
 				v.Health[configtest.Web1] = old
 			},
-			want: "real server 192.0.2.11:80 has not been checked lately",
+			want: "real server 192.0.2.11:80 has not been checked recently",
 		},
 		"routing fight": {
 			spoil: func(v *View) { v.Applied.RoutingPutBack = map[string]int{"rule x": manyRemovals} },
@@ -344,7 +347,7 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 		},
 		"reload": {
 			spoil: func(v *View) { v.Refusal = "x.toml:1:2: wrong" },
-			want:  "the last reload was refused, and the next start will read the files as they are now: x.toml:1:2: wrong",
+			want:  "the last reload was refused, and a restart would read the same config files: x.toml:1:2: wrong",
 		},
 		"address refused": {
 			spoil: func(v *View) {

@@ -27,11 +27,11 @@ func waitOf(w peermsg.Wait, age time.Duration) *api.Wait {
 	case policy.Higher:
 		text += ", after preempt_delay"
 	case policy.CatchingUp:
-		text += ": it waits for fresh health results and the connection table"
+		text += ": waiting for fresh health results and the connection table"
 	case policy.NoMessage:
-		text += " at the latest: it waits for a message of the master"
+		text += " at the latest: waiting for a message from the master"
 	case policy.Untested:
-		text += " at the latest: it waits for the test of the firewalls"
+		text += " at the latest: waiting for the firewall test"
 	case policy.Unchecked:
 		text += " at the latest: it has not yet checked its real servers"
 	}

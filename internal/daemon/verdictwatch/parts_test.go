@@ -58,18 +58,18 @@ func TestWhichChangesOfPartsAreReported(t *testing.T) {
 	const (
 		looping = "not served. This comes and goes."
 		still   = " Still not served: r0."
-		second  = "not served. This concerns r1." + still
+		second  = "not served. This affects r1." + still
 	)
 	type list = []string
 	tests := map[string]struct{ routers, want list }{
 		"a second outage": {list{"#", ".########."}, list{second, "Recovered: r1." + still}},
 		"a short one":     {list{"#", ".###."}, nil},
-		"one for another": {list{"#.", ".#"}, list{"not served. This concerns r1. Now ok: r0."}},
+		"one for another": {list{"#.", ".#"}, list{"not served. This affects r1. Now ok: r0."}},
 		"a removal":       {list{"#", "# "}, nil},
 		"an addition":     {list{"#", " ###."}, nil},
 		"20 routers":      {twenty, list{"not served"}},
 		"20 more": {
-			append(list{"#"}, twenty...), list{"not served. This concerns r1, r2, r3 and 17 more." + still},
+			append(list{"#"}, twenty...), list{"not served. This affects r1, r2, r3 and 17 more." + still},
 		},
 
 		"two blips":             {list{".####...####."}, nil},

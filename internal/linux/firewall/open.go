@@ -158,12 +158,12 @@ func commandLine(blockers map[Path][]Blocker, accept ...Match) string {
 
 	comment := ""
 	if programs["ufw"] && slices.Contains(accept, Adverts) {
-		comment = " # before ufw 0.36.2, replace proto vrrp by: from ADDRESS of the other node"
+		comment = " # ufw older than 0.36.2 needs from OTHER-NODE-IP instead of proto vrrp"
 	}
 	delete(programs, "firewalld")
 	delete(programs, "ufw")
 	if len(programs) > 0 { // the other programs do not save their rules
-		comment += " # and add these rules to the file of your firewall"
+		comment += " # also save these rules in your firewall config, or a reboot will lose them"
 	}
 	return strings.Join(all, " && ") + comment
 }

@@ -46,12 +46,12 @@ func TestHowToOpenNamesTheProgramAndTheChain(t *testing.T) {
 		}
 		return string(text)
 	}
-	const lasting = " # and add these rules to the file of your firewall"
+	const lasting = " # also save these rules in your firewall config, or a reboot will lose them"
 	const byNFT = "nft insert rule inet filter mine meta l4proto 112 accept && " +
 		"nft insert rule inet filter mine udp dport 9513 accept && " +
 		"nft insert rule inet filter mine tcp dport 9513 accept" + lasting
 	const byUFW = "ufw allow in on eth0 proto vrrp && ufw allow in on eth0 to any port 9513" +
-		" # before ufw 0.36.2, replace proto vrrp by: from ADDRESS of the other node"
+		" # ufw older than 0.36.2 needs from OTHER-NODE-IP instead of proto vrrp"
 	inZone := func(zone string) string {
 		add := func(what string) string {
 			options := "--zone=" + zone + " --add-" + what
