@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
@@ -34,7 +35,7 @@ func TestLastFailureComesFromTheEvents(t *testing.T) {
 		"a dead master":   {events{takeover(time.Hour, "took over"), master, start}, "lvs1 started again"},
 		"a dead backup":   {events{master, backup, start}, ""},
 		"a planned start": {events{master, {Kind: journal.KindStop}, start}, ""},
-		"an outage":       {events{takeover(time.Hour, "took over"), outage, recovery}, "The pair is not served"},
+		"an outage":       {events{takeover(time.Hour, "took over"), outage, recovery}, "an outage"},
 		"a slow start":    {events{verdict("", api.PairNotServed), recovery}, ""},
 		"a lost backup":   {events{verdict(api.PairOK, api.PairNotRedundant)}, ""},
 		"an upgrade":      {events{master, {Kind: journal.KindStart, At: noon}}, ""},
@@ -49,6 +50,57 @@ func TestLastFailureComesFromTheEvents(t *testing.T) {
 		unwanted := test.want == "" && got != ""
 		if unwanted || !strings.HasPrefix(got, test.want) {
 			t.Errorf("%s: %q, want %q", name, got, test.want)
+		}
+	}
+}
+
+func TestAnOutageClaimsOnlyALengthThatWeKnow(t *testing.T) {
+	verdict := func(from, to api.PairState) journal.Event {
+		e := journal.Event{Kind: journal.KindPair, At: noon, From: from, To: to, Reason: "Verdict " + to + "."}
+		if from != "" {
+			previous := pairverdict.Period{State: from, Since: noon.Add(-24 * time.Second)}
+			e.Detail = "Before: " + pairverdict.Change{Since: noon, Previous: previous}.Before() + "."
+		}
+		return e
+	}
+	const ok, down, cutOff = api.PairOK, api.PairNotServed, api.PairCutOff
+	outage, recovery := verdict(ok, down), verdict(down, ok)
+	longAgo, untimed := outage, recovery
+	longAgo.At = noon.Add(-30 * time.Hour)
+	untimed.Detail = ""
+	start := journal.Event{Kind: journal.KindStart, At: noon, To: NodeStarted}
+	upgrade := journal.Event{Kind: journal.KindStart, At: noon}
+	takeover := journal.Event{Kind: journal.KindTakeover, At: noon, Reason: "took over from lvs2 after a failure: x"}
+	const (
+		quote     = `. The verdict was "Verdict not served"`
+		lasted    = "an outage that lasted 24 s" + quote
+		atLeast   = "an outage that lasted at least 24 s" + quote
+		restarted = "an outage of unknown length, because haldir was restarted during it" + quote
+	)
+	type events = []journal.Event
+	tests := map[string]struct {
+		events events
+		want   string
+	}{
+		"over":               {events{outage, recovery}, lasted},
+		"no end yet":         {events{outage}, "an outage began" + quote},
+		"longer than a day":  {events{longAgo, recovery}, lasted},
+		"a partial recovery": {events{outage, verdict(down, api.PairNotRedundant), verdict(api.PairNotRedundant, ok)}, lasted},
+		"then cut off":       {events{outage, verdict(down, cutOff), verdict(cutOff, ok)}, atLeast},
+		"cut off before":     {events{verdict(cutOff, down), recovery}, atLeast},
+		"an upgrade":         {events{outage, upgrade, verdict("", down), recovery}, lasted},
+		"a restart":          {events{outage, {Kind: journal.KindStop, At: noon}, start, verdict("", ok)}, restarted},
+		"a crash":            {events{outage, start, verdict("", down), recovery}, restarted},
+		"a later restart":    {events{outage, recovery, start}, lasted},
+		"an older journal":   {events{outage, untimed}, "an outage of unknown length" + quote},
+		"ended by takeover":  {events{outage, takeover, recovery}, lasted + ". Then lvs1 took over"},
+		"only a takeover":    {events{outage, recovery, takeover}, "lvs1 took over, because x"},
+	}
+	for name, test := range tests {
+		v := healthyView()
+		v.Events = test.events
+		if got := v.Status().LastFailure; got == nil || got.Text != test.want {
+			t.Errorf("%s: got %+v, want %q", name, got, test.want)
 		}
 	}
 }
