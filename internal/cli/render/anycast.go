@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/condition"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
@@ -15,13 +16,14 @@ import (
 
 // anycastTable shows the state of each anycast address on this node.
 func anycastTable(s api.Status, p Paint) string {
-	t := newTable("", "ANYCAST", "ADDRESS", "INTERFACE", "NODE", "STATE", "FOR")
-	for _, a := range s.Anycast {
+	t := newTable("", "ANYCAST (this node)", "VIP", "INTERFACE", "NODE", "STATE", "FOR")
+	for i, c := range condition.OfAnycast(s) {
+		a := s.Anycast[i]
 		addresses := addressesOf(api.RouterStatus{Addresses: a.Addresses})
 		if len(addresses) > maxListed {
 			addresses = phrase.Abridge(addresses, maxListed-1)
 		}
-		state := paintAnycast(a, a.State, p)
+		state := p.condition(c, c.Label())
 		ifname := a.Addresses[0].Interface
 		age := briefAge(a.Since, s.At)
 		t.add(p.head(a.Name), addresses[0], ifname, s.Node, state, age)
@@ -32,16 +34,9 @@ func anycastTable(s api.Status, p Paint) string {
 	return t.text(p)
 }
 
-func paintAnycast(a api.AnycastStatus, text string, p Paint) string {
-	if a.State == api.AnycastOffered && a.Reason == "" {
-		return p.good(text)
-	}
-	return p.warning(text)
-}
-
 // renderAnycast shows every detail of an [[anycast]] block.
-func renderAnycast(b *strings.Builder, a api.AnycastStatus, now time.Time, p Paint) {
-	state := paintAnycast(a, strings.ToUpper(a.State), p)
+func renderAnycast(b *strings.Builder, a api.AnycastStatus, c condition.Condition, now time.Time, p Paint) {
+	state := headline(c, p)
 	fmt.Fprintf(b, "\n%s %s for %s%s  %s\n",
 		p.head(a.Name), state, Age(a.Since, now), phrase.InParentheses(a.Reason), p.faint("anycast"))
 	for _, address := range a.Addresses {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/condition"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
@@ -31,12 +32,13 @@ func Status(s api.Status, p Paint) string {
 		fmt.Fprintf(&b, "%s %s: this node %s\n", p.warning("MAINTENANCE"), describeMaintenance(*m, s.At), effect)
 	}
 
-	for _, r := range s.Routers {
-		renderRouter(&b, r, s.Node, s.At, p)
+	nodes := condition.OfRouters(s)
+	for i, r := range s.Routers {
+		renderRouter(&b, r, conditionOf(nodes[i], s.Node, r.State), s.At, p)
 	}
 	b.WriteString(phrase.IfSet("\n%s", lingerNotes(s)))
-	for _, a := range s.Anycast {
-		renderAnycast(&b, a, s.At, p)
+	for i, c := range condition.OfAnycast(s) {
+		renderAnycast(&b, s.Anycast[i], c, s.At, p)
 	}
 	for _, i := range s.Interfaces {
 		renderInterface(&b, i, p)
@@ -51,7 +53,7 @@ func Status(s api.Status, p Paint) string {
 		renderService(&b, service, s.At, p)
 	}
 	for _, d := range s.Directors {
-		renderDirector(&b, d, s.Routers, p)
+		renderDirector(&b, d, s.Routers, nodes, p)
 	}
 	if t := s.ConnectionTable; t != nil {
 		fmt.Fprintf(&b, "\n%s entries: %d, buckets: %d\n", p.head("connection table"), t.Entries, t.Buckets)
@@ -123,7 +125,7 @@ func verdictText(s api.Status, p Paint) string {
 
 // lastFailure returns the line about the last failure, or an empty string if there was none.
 func lastFailure(s api.Status) string {
-	f := s.LastFailure
+	f := condition.PastFailure(s)
 	if f == nil {
 		return ""
 	}
@@ -131,16 +133,8 @@ func lastFailure(s api.Status) string {
 	return fmt.Sprintf("Last failure: %s, %s ago: %s.\n", f.At.Format(time.TimeOnly), age, f.Text)
 }
 
-func renderRouter(b *strings.Builder, r api.RouterStatus, node string, now time.Time, p Paint) {
-	state := strings.ToUpper(roleOf(r, node, r.State))
-	switch r.State {
-	case vrrpstate.Master:
-		state = p.good(state)
-	case vrrpstate.Backup:
-		state = p.warning(state)
-	default:
-		state = p.bad(state)
-	}
+func renderRouter(b *strings.Builder, r api.RouterStatus, c condition.Condition, now time.Time, p Paint) {
+	state := headline(c, p)
 	settings := p.faintf("%s vrid %d, %s, advert every %s", r.Interface, r.VRID, priorityOf(r), r.Interval.Duration())
 	fmt.Fprintf(b, "\n%s %s for %s%s  %s\n",
 		p.head(r.Name), state, Age(r.Since, now), phrase.InParentheses(r.Reason), settings)

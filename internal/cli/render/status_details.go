@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/api/condition"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // renderDirector shows the last report of another director.
-func renderDirector(b *strings.Builder, d api.DirectorStatus, own []api.RouterStatus, p Paint) {
+func renderDirector(b *strings.Builder, d api.DirectorStatus, own []api.RouterStatus, rows [][]condition.Node, p Paint) {
 	heard := "heard " + inTwoUnits(d.Age) + " ago"
 	if d.Silent {
 		heard = p.bad("silent for " + inTwoUnits(d.Age))
@@ -27,13 +27,13 @@ func renderDirector(b *strings.Builder, d api.DirectorStatus, own []api.RouterSt
 	}
 	fmt.Fprintf(b, "\nnode %s at %s %s, %s  %s\n", p.head(d.Node), d.Address, heard, config, p.faint("haldir "+d.Release))
 	routers := slicesx.Map(d.Routers, func(r api.PeerRouter) string {
-		here, _ := slicesx.Find(own, func(o api.RouterStatus) bool { return o.Name == r.Name })
-		details := fmt.Sprint("priority ", r.Priority)
-		there, _ := slicesx.Find(here.Nodes, func(n api.NodeRole) bool { return n.Node == d.Node })
-		if there.HindranceKind == string(hindrance.TrackerDown) {
-			details = phrase.Join(details, p.warning(there.Hindrance))
+		var nodes []condition.Node
+		if i := slices.IndexFunc(own, func(o api.RouterStatus) bool { return o.Name == r.Name }); i >= 0 {
+			nodes = rows[i]
 		}
-		return fmt.Sprintf("%s %s (%s)", r.Name, roleOf(here, d.Node, r.State), details)
+		c := conditionOf(nodes, d.Node, r.State)
+		details := phrase.Join(fmt.Sprint("priority ", r.Priority), c.Flag, c.Why)
+		return fmt.Sprintf("%s %s (%s)", r.Name, p.condition(c, c.Role), details)
 	})
 	PrintLines(b, "  ", phrase.Join(routers...))
 	for _, j := range d.Judgements {

@@ -7,12 +7,10 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/condition"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
-	"github.com/haldir-lb/haldir/internal/vrrpstate"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // maxListed is how many virtual routers, services, or real servers of a service are shown one by one. If there are
@@ -31,7 +29,7 @@ func Overview(s api.Status, p Paint) string {
 	}
 	return sections(
 		verdictText(s, p)+lastFailure(s),
-		nodeTable(s, showNames, p),
+		nodeTables(s, p),
 		lingerNotes(s),
 		anycastTable(s, p),
 		unitAndTrackerTables(s, showNames, p),
@@ -62,10 +60,11 @@ func routerEntries(s api.Status, p Paint) []*routerEntry {
 	const ageColumn = 3 // the only column in which routers that look the same may differ
 	var entries []*routerEntry
 	byAppearance := make(map[string]*routerEntry)
-	for _, r := range s.Routers {
+	nodes := condition.OfRouters(s)
+	for i, r := range s.Routers {
 		e := &routerEntry{RouterStatus: r}
 		appearance := "" // all cells except for the ages
-		for _, n := range nodesOf(r, s) {
+		for _, n := range nodes[i] {
 			row := nodeRow(n, s, p)
 			e.rows = append(e.rows, row)
 			appearance = fmt.Sprint(appearance, row[:ageColumn], row[ageColumn+1:])
@@ -86,28 +85,54 @@ func routerEntries(s api.Status, p Paint) []*routerEntry {
 	return entries
 }
 
-// nodeTable shows each node of each virtual router. If showNames is false, the names of the routers are left out.
-func nodeTable(s api.Status, showNames bool, p Paint) string {
-	t := newTable("", "ROUTER", "ADDRESS", "NODE", "ROLE", "PRIORITY", "FOR", "NOTE")
-	for _, e := range routerEntries(s, p) {
-		names := []string{}
-		addresses := addressesOf(e.RouterStatus)
+// nodeColumns are the headings for the cells of nodeRow.
+var nodeColumns = []string{"NODE", "ROLE", "PRIORITY", "FOR", "NOTE"}
+
+// nodeTables shows each node of each virtual router. A column of several VIPs next to a column of nodes would read as
+// one VIP per node, so in that case each router gets its own table, with the VIPs above it.
+func nodeTables(s api.Status, p Paint) string {
+	entries := routerEntries(s, p)
+	hasSeveralVIPs := func(e *routerEntry) bool { return len(addressesOf(e.RouterStatus)) > 1 }
+	if !slices.ContainsFunc(entries, hasSeveralVIPs) {
+		showNames := len(s.Routers)+len(s.Anycast) > 1
+		return compactNodeTable(entries, showNames, p)
+	}
+	return sections(slicesx.Map(entries, func(e *routerEntry) string { return routerTable(e, p) })...)
+}
+
+// routerTable shows one virtual router: a heading with its VIPs, then its nodes.
+func routerTable(e *routerEntry, p Paint) string {
+	const mostVIPs = 4
+	heading := p.head(e.Name)
+	switch vips := addressesOf(e.RouterStatus); {
+	case len(vips) == 1:
+		heading += "  VIP " + vips[0]
+	case len(vips) > 1:
+		heading += "  VIPs " + phrase.List(vips, mostVIPs)
+	}
+	if e.duplicates > 0 {
+		heading += " (and " + phrase.Count(e.duplicates, "more router") + " like it)"
+	}
+	t := newTable("  ", nodeColumns...)
+	t.rows = e.rows
+	return heading + "\n" + t.text(p)
+}
+
+// compactNodeTable shows virtual routers with at most one VIP each. It leaves out their names unless showNames is set.
+func compactNodeTable(entries []*routerEntry, showNames bool, p Paint) string {
+	t := newTable("", append([]string{"ROUTER", "VIP"}, nodeColumns...)...)
+	for _, e := range entries {
+		var names []string
 		if showNames {
-			names = []string{p.head(e.Name), phrase.More(e.duplicates)}
+			names = []string{p.head(e.Name)}
 		}
-		room := max(2, len(e.rows)) // the number of lines for addresses
-		if len(addresses) > room {
-			addresses = phrase.Abridge(addresses, room-1)
-		}
-		nameLines := 1
 		if e.duplicates > 0 {
-			nameLines = 2 // the second line counts the routers that look the same
+			names = append(names, phrase.More(e.duplicates))
 		}
-		height := max(len(e.rows), len(addresses), nameLines)
-		for i := range height {
-			cells := []string{elementAt(names, i), elementAt(addresses, i)}
-			cells = append(cells, elementAt(e.rows, i)...)
-			t.add(cells...)
+		vips := addressesOf(e.RouterStatus)
+		for i := range max(len(e.rows), len(names)) {
+			cells := []string{elementAt(names, i), elementAt(vips, i)}
+			t.add(append(cells, elementAt(e.rows, i)...)...)
 		}
 	}
 	return t.text(p)
@@ -136,32 +161,9 @@ func addressesOf(r api.RouterStatus) []string {
 	return all
 }
 
-// nodesOf returns the nodes of a virtual router. A daemon before version 0.4.0 reports only its own role.
-func nodesOf(r api.RouterStatus, s api.Status) []api.NodeRole {
-	if len(r.Nodes) > 0 {
-		return r.Nodes
-	}
-	here := api.NodeRole{
-		Node:       s.Node,
-		State:      r.State,
-		Priority:   r.Priority,
-		Configured: r.BasePriority,
-		Hindrance:  r.Ineligible,
-	}
-	if r.Ineligible == string(vrrp.ReasonNotLeader) {
-		here.HindranceKind = string(hindrance.NotLeader)
-	}
-	if !r.Since.IsZero() {
-		here.For = api.Since(r.Since, s.At)
-	}
-	return []api.NodeRole{here}
-}
-
 // nodeRow returns the name, role, priority, age and note of a node.
-func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
+func nodeRow(n condition.Node, s api.Status, p Paint) []string {
 	name := n.Node
-	role := n.State
-	note := n.Hindrance
 	priority := "-"
 	age := "-"
 	if name == s.Node {
@@ -177,35 +179,17 @@ func nodeRow(n api.NodeRole, s api.Status, p Paint) []string {
 		age = phrase.Duration(n.For.Duration(), phrase.OneUnit)
 	}
 
+	note := n.Why
 	switch {
 	case n.Advert != "":
-		role = p.good(role)
-		note = "by adverts of " + n.Advert
-	case n.State == vrrpstate.Master:
-		role = p.good(role)
-	case n.HindranceKind == string(hindrance.Stopped) && !n.Maintenance:
-		role = p.bad("stopped")
-		note = ""
-	case n.State == vrrpstate.Unknown && n.Silent > 0:
-		role = p.bad(role)
-		note = "silent for " + phrase.Duration(n.Silent.Duration(), phrase.OneUnit)
-	case n.State == vrrpstate.Unknown:
-		role = p.warning(role)
-	case n.Maintenance:
-		role = p.warning("maintenance")
-		note = ""
-	case n.HindranceKind == string(hindrance.NotLeader):
-		role, note = "replica", ""
-	case n.State == vrrpstate.Init && note == "":
-		role = p.warning("starting")
-	case n.State == vrrpstate.Init:
-		role = p.bad("ineligible")
+		note = phrase.Join(note, "by adverts of "+n.Advert)
+	case n.Level == condition.Failed || n.Maintenance: // it wouldn't take over anyway
 	case n.Wait != nil:
-		note = p.warning(n.Wait.Text)
-	case n.AwaitsFailback && (note == "" || n.HindranceKind == string(hindrance.TrackerDown)):
-		note = phrase.Join(note, p.warning("waits for haldir failback"))
+		note = phrase.Join(note, n.Wait.Text)
+	case n.AwaitsFailback:
+		note = phrase.Join(note, "waits for haldir failback")
 	}
-	return []string{name, role, priority, age, note}
+	return []string{name, p.condition(n.Condition, n.Label()), priority, age, note}
 }
 
 // unitAndTrackerTables shows the units and trackers of this node. If there are many routers, it only counts the
@@ -215,8 +199,8 @@ func unitAndTrackerTables(s api.Status, showNames bool, p Paint) string {
 	if len(s.Anycast) > 0 {
 		owner = "BLOCK"
 	}
-	units := newTable("", "UNIT", "ROUTER", "NODE", "STATE")
-	trackers := newTable("", "TRACKER", owner, "NODE", "STATE", "FOR", "NOTE")
+	units := newTable("", "UNIT (this node)", "ROUTER", "NODE", "STATE")
+	trackers := newTable("", "TRACKER (this node)", owner, "NODE", "STATE", "FOR", "NOTE")
 
 	seen := make(map[string]bool)
 	hiddenUp := 0 // the trackers that are only counted

@@ -134,6 +134,20 @@ func TestOverviewLayouts(t *testing.T) {
 				Hindrance: "link down",
 			}
 		},
+		"dead-proxy": func(s *api.Status) {
+			s.Services = nil
+			s.Pair.State = api.PairNotRedundant
+			s.Pair.Lines = []string{"Not redundant: lvs1 serves, but tcp 127.0.0.1:80 is down on lvs2."}
+			s.Routers[0].Trackers = []api.TrackerStatus{{Name: "tcp 127.0.0.1:80", State: "up"}}
+			backup := &s.Routers[0].Nodes[1]
+			backup.Priority, backup.Configured = 1, 100
+			backup.Hindrance, backup.HindranceKind = "tcp 127.0.0.1:80 is down", "server-down"
+		},
+		"dual-stack": func(s *api.Status) {
+			s.Services = nil
+			r := &s.Routers[0]
+			r.Addresses = append(r.Addresses, api.AddressStatus{Address: "2001:db8::100/64"})
+		},
 		"database": func(s *api.Status) {
 			s.Services = nil
 			s.Pair.Lines = []string{"OK: lvs2 is the leader and serves; lvs1 follows if it becomes the leader."}
@@ -162,10 +176,44 @@ func TestOverviewLayouts(t *testing.T) {
 		if stripped := uncoloured(coloured); stripped != got {
 			t.Errorf("%s: colours change the layout:\n%s", name, stripped)
 		}
+		checkWordsStayWhole(t, Overview(s, noColour))
 		for line := range strings.SplitSeq(got, "\n") {
 			if len(line) > 80 {
 				t.Errorf("%s: %q is wider than the terminal", name, line)
 			}
+		}
+	}
+}
+
+// checkWordsStayWhole checks that a terminal never has to break a line itself, which it would do in the middle of a
+// word. The exception is a single word or command that's too long for the terminal.
+func checkWordsStayWhole(t *testing.T, text string) {
+	t.Helper()
+	for width := 20; width <= 120; width++ {
+		fitted := Fit(text, width)
+		for line := range strings.SplitSeq(fitted, "\n") {
+			if widthOf(line) > width && len(pieces(line)) > 1 {
+				t.Errorf("%q is wider than %d columns", line, width)
+			}
+		}
+	}
+}
+
+func TestColourShowsHealth(t *testing.T) {
+	s := healthyPair(0)
+	s.Routers[0].State = "backup"
+	nodes := s.Routers[0].Nodes
+	nodes[0].State, nodes[0].AwaitsFailback = "backup", true
+	nodes[1].State, nodes[1].Hindrance, nodes[1].HindranceKind = "master", "nginx is down", "server-down"
+	s.Directors[0].Routers = []api.PeerRouter{{Name: "edge", State: "master"}}
+	for want, got := range map[string]string{
+		inColour.bad("master (can't serve)"): Overview(s, inColour),
+		"lvs1 (here)  backup  ":              Overview(s, inColour),
+		inColour.bad("master"):               Status(s, inColour),
+		" BACKUP for ":                       Status(s, inColour),
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("want %q in\n%s", want, got)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func whyWarning(s api.Status) string {
 	problems := len(s.Problems) + len(s.Unknown)
 	switch {
 	case slices.ContainsFunc(s.Routers, func(r api.RouterStatus) bool { return r.Flapping }):
-		return "an address is flapping"
+		return "a VIP is flapping"
 	case len(down) == 1 && len(all) > 1:
 		return fmt.Sprintf("1 of %d real servers is down", len(all))
 	case len(down) > 1:

@@ -1,26 +1,25 @@
 package render
 
 import (
-	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/hindrance"
+	"strings"
+
+	"github.com/haldir-lb/haldir/internal/api/condition"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
-// roleOf returns how the overview names the VRRP state of a node. Only init has other names, one for each cause.
-func roleOf(r api.RouterStatus, node string, state vrrpstate.State) string {
-	n, known := slicesx.Find(r.Nodes, func(n api.NodeRole) bool { return n.Node == node })
-	switch {
-	case !known || state != vrrpstate.Init:
-		return state
-	case n.Maintenance:
-		return "maintenance"
-	case n.HindranceKind == string(hindrance.Stopped):
-		return "stopped"
-	case n.HindranceKind == string(hindrance.NotLeader):
-		return "replica"
-	case n.Hindrance == "":
-		return "starting"
+// conditionOf returns a node's condition as the overview shows it. If the overview has no row for the node in that
+// state, as after an outdated report, it returns just the state.
+func conditionOf(rows []condition.Node, node string, state vrrpstate.State) condition.Condition {
+	n, found := slicesx.Find(rows, func(n condition.Node) bool { return n.Node == node && n.State == state })
+	if !found {
+		return condition.Condition{Level: condition.Degraded, Role: state}
 	}
-	return "ineligible"
+	return n.Condition
+}
+
+// headline returns a role for the heading of a virtual router or an [[anycast]] block, as in "BACKUP (degraded)".
+func headline(c condition.Condition, p Paint) string {
+	return p.condition(c, strings.ToUpper(c.Role)+phrase.InParentheses(c.Flag))
 }

@@ -118,7 +118,7 @@ func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) server
 	case s.Pool.State == api.PoolUnreached:
 		row.state = "failing"
 		row.paint = p.bad
-		notes = append(notes, "no answer at the address")
+		notes = append(notes, "no answer at the VIP")
 	case r.Traffic.Fails() || serversFail(s):
 		row.state = "failing"
 		row.paint = p.bad

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/condition"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
@@ -61,6 +62,19 @@ func (p Paint) health(health api.Health, text string) string {
 		return p.bad(text)
 	}
 	return p.warning(text)
+}
+
+// condition colors text by a node's health. Of the healthy nodes, only one that holds the VIPs is green.
+func (p Paint) condition(c condition.Condition, text string) string {
+	switch {
+	case c.Level == condition.Failed:
+		return p.bad(text)
+	case c.Level == condition.Degraded:
+		return p.warning(text)
+	case c.Active():
+		return p.good(text)
+	}
+	return text
 }
 
 // describeFact returns one of three texts, depending on whether the fact is true, false or nil (unknown).

@@ -38,7 +38,7 @@ func Fit(text string, width int) string {
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
 		line, remedy := cutRemedy(line)
-		lines[i] = wrap(line, width, hangingIndent(line, width))
+		lines[i] = fitLine(line, width)
 		if remedy != "" {
 			indent := indentOf(line) + 2
 			label := strings.Repeat(" ", indent) + "Remedy: "
@@ -47,6 +47,23 @@ func Fit(text string, width int) string {
 		}
 	}
 	return strings.Join(lines, "\n")
+}
+
+// fitLine wraps one line. If a table's last column has too little room, the whole cell moves to the next line, because
+// its first word would be stranded at the right edge.
+func fitLine(line string, width int) string {
+	indent := hangingIndent(line, width)
+	gap := strings.LastIndex(line, "  ")
+	if widthOf(line) <= width || gap < indentOf(line) {
+		return wrap(line, width, indent)
+	}
+	before := strings.TrimRight(line[:gap], " ")
+	moved := strings.Repeat(" ", indent) + line[gap+2:]
+	cramped := widthOf(before) > indent && widthOf(before) <= width
+	if !cramped || widthOf(moved) > width {
+		return wrap(line, width, indent)
+	}
+	return before + "\n" + moved
 }
 
 // Paragraphs rewraps the paragraphs of a text to a width. Indented lines stay as they are.

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/condition"
 	"github.com/haldir-lb/haldir/internal/api/metrics"
 	"github.com/haldir-lb/haldir/internal/cli"
 	"github.com/haldir-lb/haldir/internal/daemon/director"
@@ -28,7 +29,10 @@ func TestAllOutputsAgreeOnEachCause(t *testing.T) {
 		t.Run(incident.Name, func(t *testing.T) {
 			want := map[string]director.Expected{"lvs1": incident.LVS1, "lvs2": incident.LVS2}
 			for node, outputs := range incident.Play(t) {
-				t.Run(node, func(t *testing.T) { compareOutputs(t, outputs, want[node]) })
+				t.Run(node, func(t *testing.T) {
+					compareOutputs(t, outputs, want[node])
+					checkRows(t, outputs.Status, want[node])
+				})
 			}
 		})
 	}
@@ -117,6 +121,18 @@ func compareOutputs(t *testing.T, o director.Outputs, want director.Expected) {
 	wantLine("the hook", hook, "HALDIR_CAUSE_NODE="+want.Node)
 	wantLine("the hook", hook, "HALDIR_REASON="+field("text"))
 	wantLine("the hook", hook, "HALDIR_DETAIL="+field("remedy"))
+}
+
+// checkRows checks that the blamed node looks wrong, and that the other one doesn't unless the fault affects both.
+func checkRows(t *testing.T, s api.Status, want director.Expected) {
+	shared := slices.Contains([]api.Cause{api.CauseSplitBrain, api.CauseRealServers, api.CauseLeader}, want.Cause)
+	for _, n := range condition.OfRouters(s)[0] {
+		unheard := n.Silent > 0
+		wantWrong := n.Node == want.Node || shared || unheard
+		if looksWrong := n.Level != condition.Healthy; looksWrong != wantWrong {
+			t.Errorf("the row of %s is %+v, and the verdict is %q", n.Node, n.Condition, s.Pair.Text)
+		}
+	}
 }
 
 // recordedDaemon answers with a status from fake time, in which no socket works.
