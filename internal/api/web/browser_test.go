@@ -78,18 +78,20 @@ func TestPageInABrowser(t *testing.T) {
 			want: []string{
 				`class="warn"><h1>`, "Warning: lvs1 serves. But 1 of 200 real servers is down.", "Remedy:</b> start it",
 				"master", `<b class="mark idle">replica</b>`, "proxy", "silent for 40", "alice",
-				"<h3>203.0.113.10</h3>", "routed on haldir0", ">withdrawn</b>",
+				"<h3>203.0.113.10</h3>", "routed on haldir0", `"mark bad">withdrawn (can't serve)</b>`,
 				"process bird is down, still accepts packets for 3 s",
-				"198 of 200 in use", "198 servers that are well", "10.0.0.150:80</span>", "connection refused",
+				"198 of 200 in use", "198 healthy servers", "10.0.0.150:80</span>", "connection refused",
 				"draining", "by bob", "haldir undrain web 10.0.0.160:80",
 				"<b>400</b>", "<b>12.3 k</b>", "<b>2.5 MB</b>",
+				"Trackers on lvs1 (this node only)", `<div class="row node bad"><span>lvs2`,
+				"Last failure: ", "2 h ago: lvs1 took over.", "backup to ineligible",
 				`983,10 1000,10"`, // the last two points of a graph, a second apart
 			},
 		},
 		"outage": {
 			answers: math.MaxInt64,
 			outage:  true,
-			want:    []string{"This began 2 h", "Last failure: ", "2 h ago: lvs1 took over.", "backup to ineligible"},
+			want:    []string{"This began 2 h"},
 		},
 		"dead": {
 			answers: 1,
@@ -110,8 +112,8 @@ func TestPageInABrowser(t *testing.T) {
 					if test.outage {
 						s.Pair.State = "not served"
 						s.Pair.Since = now.Add(-2 * time.Hour)
-						s.LastFailure = &api.Failure{At: s.Pair.Since, Text: "lvs1 took over"}
 					}
+					s.LastFailure = &api.Failure{At: now.Add(-2 * time.Hour), Text: "lvs1 took over"}
 					return s, nil
 				},
 				events: func(api.EventsRequest) api.EventsResult {
@@ -146,6 +148,9 @@ func TestPageInABrowser(t *testing.T) {
 			}
 			if strings.Contains(text, hostile) {
 				t.Error("a name has become an element")
+			}
+			if test.outage && strings.Contains(text, "Last failure") {
+				t.Error("the page repeats an ongoing outage under the verdict")
 			}
 			rows := strings.Count(text, `<summary class="row`)
 			unfolded := strings.Contains(text, ` open=""`)

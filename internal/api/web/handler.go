@@ -58,9 +58,21 @@ func Handler(node Node) http.Handler {
 		}
 		return report, err
 	}
+	page := func(r *http.Request) (view, error) {
+		request, err := api.ParseEventsRequest(r.URL.Query())
+		if err != nil {
+			return view{}, err
+		}
+		s, err := status(r)
+		if err != nil {
+			return view{}, err
+		}
+		return readView(r.Context(), node, s, request.After)
+	}
 
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", servePage)
+	mux.HandleFunc("GET /page.json", read(slots, refuseIfBusy, page, sendJSON))
 	mux.HandleFunc("GET /metrics", read(slots, refuseIfBusy, status, sendMetrics))
 	mux.HandleFunc("GET /status", read(slots, refuseIfBusy, status, sendJSON))
 	mux.HandleFunc("GET /events", read(slots, refuseIfBusy, events, sendJSON))

@@ -31,6 +31,7 @@ var texts = map[string]string{
 	"/metrics": "The metrics in the text format of Prometheus.",
 	"/master/{name}": "Answers 200 if this node is master of the virtual router and has its addresses, " +
 		"otherwise 503 with the state.",
+	"/page.json":    "Data for the status page only. It can change in any release, so use /status and /events instead.",
 	"/openapi.json": "This description.",
 }
 
