@@ -44,6 +44,6 @@ authentication = "typo"
 	ours.Start("haldir run")
 	ours.await("haldir status | head -n 1", "Two masters")
 	// A dropped advert alone is a problem for only four seconds, so wait until lvs1 has been master for eight.
-	ours.await(`haldir status | grep -qE 'here. +master +100 +([89]|[1-9][0-9]+)s'`, "")
+	ours.await(`haldir status | grep -qE 'here. +master .split brain. +100 +([89]|[1-9][0-9]+)s'`, "")
 	ours.run("haldir status | grep 'the adverts of 192.0.2.2 are dropped: authentication'")
 }
