@@ -1,23 +1,26 @@
 package testenv
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 )
 
-// Children returns the IDs of the children of a process. It does not read /proc/PID/task/TID/children, which some
-// kernels lack.
-func Children(parent int) (children []int) {
-	parentLine := fmt.Sprintf("\nPPid:\t%d\n", parent)
+// Children returns the IDs of the children of a process.
+func Children(parent int) []int { return childrenByParent()[parent] }
+
+// childrenByParent reads all processes once. It doesn't use /proc/PID/task/TID/children, which some kernels lack.
+func childrenByParent() map[int][]int {
+	children := make(map[int][]int)
 	files, _ := filepath.Glob("/proc/[0-9]*/status") // the pattern is valid
 	for _, file := range files {
-		status, _ := os.ReadFile(file) // empty if the process has ended
-		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
-		if err == nil && strings.Contains(string(status), parentLine) {
-			children = append(children, pid)
+		status, _ := os.ReadFile(file) // empty if the process has exited
+		_, rest, _ := strings.Cut(string(status), "\nPPid:\t")
+		line, _, _ := strings.Cut(rest, "\n")
+		if parent, err := strconv.Atoi(line); err == nil {
+			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
+			children[parent] = append(children[parent], pid)
 		}
 	}
 	return children
