@@ -36,8 +36,16 @@ func TestCheckWarnsOfMissingInterface(t *testing.T) {
 	}
 	path = writeConfig(t, router)
 	status, out, errs = haldir("check", "-c", path, "--node", "rs1", "--director")
-	if status != exitUsage || !strings.Contains(errs, `no priority names this node, "rs1"`) {
+	if status != exitUsage || !strings.Contains(errs, `this node, "rs1", isn't listed in priority`) {
 		t.Errorf("on a real server with --director: exit status %d, %q, %q; want an error", status, out, errs)
+	}
+}
+
+func TestCheckDoesNotSuggestATypoInPriority(t *testing.T) {
+	path := writeConfig(t, strings.Replace(router, "lvs1", "lsv1", 1))
+	_, _, errs := haldir("check", "-c", path, "--node", "lvs1", "--director")
+	if strings.Contains(errs, "did you mean") || !strings.Contains(errs, `"lsv1" looks similar`) {
+		t.Errorf("the error is %q", errs)
 	}
 }
 
@@ -99,8 +107,8 @@ forward = %q
 real = [{ address = %q }]
 check = [%s]
 `
-	const hint = `Service "web" sends clients to port 80, and only its check to port 8080. ` +
-		`To send them there too, write address = "10.1.0.11:8080".`
+	const hint = `Service "web" sends clients to port 80, only its check 8080. To send clients to that port too, ` +
+		`set address = "10.1.0.11:8080".`
 	tests := []struct {
 		forward, real, checks string
 		wantHint              bool

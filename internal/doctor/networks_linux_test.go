@@ -37,8 +37,8 @@ var networkFaults = []fault{
 		mode: "nat",
 		make: withInnerNetwork("192.0.2.11", "10.1.0.11"),
 		want: []string{"return-path"},
-		title: `service "web" real[0].address = "10.1.0.11": no virtual address is in its network 10.1.0.0/24: ` +
-			"with nat its answers return through the same director, even if the other one is master",
+		title: `service "web" real[0].address = "10.1.0.11": there is no VIP in this server's network 10.1.0.0/24: ` +
+			"with nat, its replies keep going to the same node even after a failover",
 		evidence: "haldir.toml:14",
 	},
 	{
@@ -48,7 +48,7 @@ var networkFaults = []fault{
 		make: withInnerNetwork("192.0.2.11", "10.1.0.11"),
 		want: []string{"network-unwatched"},
 		title: `service "web" real[0].address = "10.1.0.11": no address or tracker of vrrp "edge" is in its network: ` +
-			"a master that loses that network stays master",
+			"if the master loses that network, it stays master",
 	},
 	{
 		name:  "an address on the wrong interface",

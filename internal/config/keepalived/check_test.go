@@ -317,7 +317,7 @@ func TestTranslations(t *testing.T) {
 			says: "keepalived.conf:2: auth_hmac: left out",
 		},
 		{
-			name: "auth_hmac with an unknown key",
+			name: "auth_hmac with an unknown setting",
 			text: inside("auth_hmac {\nkey 1 file:/x\nactive_key 2\n}"),
 			want: "",
 			says: "keepalived.conf:2: auth_hmac: left out",

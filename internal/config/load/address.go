@@ -47,7 +47,7 @@ func explainVIP(text string, err error) problem {
 			suggestion: strconv.Quote(config.HostPrefix(addr).String()),
 		}
 	case portErr == nil:
-		return problem{message: "a virtual address has no port", legal: vipLegal}
+		return problem{message: "a VIP can't have a port", legal: vipLegal}
 	}
 	host, afterSlash, _ := strings.Cut(text, "/")
 	if strings.Contains(afterSlash, ".") {
@@ -77,14 +77,14 @@ func whyNotVIP(prefix netip.Prefix) string {
 	case isNetwork && addr.Is6():
 		return "this is the anycast address of all routers of the network"
 	case isNetwork:
-		return "this is the address of the network, not of a host"
+		return "this is the network address, not a host address"
 	case hasReserved && addr.Is4() && addr == broadcast(prefix):
-		return "this is the broadcast address of the network, not of a host"
+		return "this is the broadcast address, not a host address"
 	}
 	return ""
 }
 
-const zoneMessage = "an address cannot have a zone here: another key names the interface"
+const zoneMessage = "an address cannot have a zone here: another setting names the interface"
 
 // checkForm refuses addresses with a zone, and IPv4 addresses written as IPv6.
 func checkForm(addr netip.Addr, legal string) problem {
@@ -146,7 +146,7 @@ func explainListen(text string, err error) problem {
 	}
 	if strings.HasPrefix(text, "*") || strings.HasPrefix(text, ":") {
 		return problem{
-			message: "a service cannot listen on all addresses: name its virtual addresses",
+			message: "a service cannot listen on all addresses: list its VIPs",
 			legal:   listenLegal,
 		}
 	}
@@ -227,7 +227,7 @@ func explainReal(text string, addrErr, portErr error) problem {
 	switch {
 	case strings.Contains(text, "/"):
 		return problem{
-			message:    "a real server has no prefix length",
+			message:    "a real server's address can't have a prefix length",
 			legal:      realLegal,
 			suggestion: withoutLength(text),
 		}
@@ -247,9 +247,10 @@ func parsePeer(text string) (netip.Addr, problem) {
 	case err == nil:
 		return addr, checkHost(addr, peerLegal)
 	case strings.Contains(text, "/"):
-		return addr, problem{message: "a peer has no prefix length", legal: peerLegal, suggestion: withoutLength(text)}
+		return addr, problem{message: "a peer's address can't have a prefix length",
+			legal: peerLegal, suggestion: withoutLength(text)}
 	case portErr == nil:
-		return addr, problem{message: "a peer has no port", legal: peerLegal}
+		return addr, problem{message: "a peer's address can't have a port", legal: peerLegal}
 	}
 	if prob := checkBrackets(text, peerLegal); prob.message != "" {
 		return addr, prob

@@ -65,7 +65,7 @@ func (doc *document) checkPeers(b *vrrpBlock) {
 	for _, f := range b.peers {
 		if doc.host.vips[f.parsed] {
 			doc.report.add(f.place, problem{
-				message: fmt.Sprintf("%s is a virtual address, which moves between the nodes", f.parsed),
+				message: fmt.Sprintf("%s is a VIP, which moves between the nodes", f.parsed),
 				legal:   "the node's own address",
 			})
 		}

@@ -95,7 +95,7 @@ func (b *serviceBlock) checkTunnel(t *table) {
 		})
 	case tunnel.Type == "gue" && t.child("port") == nil:
 		t.found.add(t.as(theBlock), problem{
-			message: `the key "port" is missing: GUE needs a UDP port`,
+			message: `the setting "port" is missing: GUE needs a UDP port`,
 			legal:   "the port that the real servers listen on",
 		})
 	case tunnel.Type != "gue" && t.isSet("port"):

@@ -92,7 +92,7 @@ address = "172.31.0.11"
 `
 	for keys, want := range tests {
 		c := loadText(t, minimal+keys+service, testHost())
-		got := strings.Contains(c.Warnings.Error(), "a master that loses that network stays master")
+		got := strings.Contains(c.Warnings.Error(), "if the master loses that network, it stays master")
 		if got != want {
 			t.Errorf("%s: warned %v, want %v: %v", keys, got, want, c.Warnings)
 		}

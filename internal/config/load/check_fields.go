@@ -14,7 +14,7 @@ import (
 // bytes reads either the text of a key, such as "send", or the hexadecimal bytes of its variant, such as "send_hex".
 // Only one of the two keys may be set.
 func (t *table) bytes(key string) field[healthcheck.Hex] {
-	const legal = "text; for other bytes use the key that ends in _hex"
+	const legal = "text; for other bytes use the setting that ends in _hex"
 	text := t.text(key, legal)
 	digits := t.str(key+"_hex", "pairs of hexadecimal digits")
 	f := field[healthcheck.Hex]{place: text.place, set: text.set || digits.set}

@@ -142,7 +142,7 @@ func (doc *document) checkRouterFamilies(b *vrrpBlock) {
 			})
 		case len(first) > 0 && !hasFamily:
 			doc.report.add(p.place, problem{
-				message: fmt.Sprintf("an %s peer, but no virtual address is %[1]s", family(p.parsed)),
+				message: fmt.Sprintf("an %s peer, but no VIP is %[1]s", family(p.parsed)),
 				legal:   "peers of the same families as the addresses",
 			})
 		}

@@ -114,7 +114,7 @@ var foreignByTable = map[string]map[string]equivalent{
 		"status":               {key: "expect = { status = [200] }"},
 		"status_code":          {key: "expect = { status = [200] }"},
 		"code":                 {key: "expect = { status = [200] }"},
-		"url":                  {key: "path, with the keys port and host"},
+		"url":                  {key: "path, with the port and host settings"},
 		"uri":                  {key: "path"},
 		"http":                 {key: "path"},
 		"request":              {key: "path"},
@@ -123,7 +123,7 @@ var foreignByTable = map[string]map[string]equivalent{
 		"tls_skip_verify":      {key: "skip_verify"},
 	},
 	"service": {
-		"port":     {key: `a part of listen: "192.0.2.100:80"`},
+		"port":     {key: `part of listen: "192.0.2.100:80"`},
 		"mode":     {key: "forward"},
 		"type":     {key: "forward"},
 		"vip":      {key: "listen"},
@@ -153,8 +153,8 @@ var foreignByTable = map[string]map[string]equivalent{
 		"prefix":            netmaskAdvice,
 		"prefix_length":     netmaskAdvice,
 		"cidr":              netmaskAdvice,
-		"service":           {needless: "listen of a service decides which virtual router it belongs to"},
-		"services":          {needless: "listen of a service decides which virtual router it belongs to"},
+		"service":           {needless: "a service's listen setting decides which virtual router it belongs to"},
+		"services":          {needless: "a service's listen setting decides which virtual router it belongs to"},
 	},
 	"sync_group": {
 		"vrrp":      {key: "members"},
@@ -174,7 +174,7 @@ var foreignByTable = map[string]map[string]equivalent{
 }
 
 // netmaskAdvice is the translation of all keywords for a netmask.
-var netmaskAdvice = equivalent{key: `a part of addresses: "192.0.2.100/24"`}
+var netmaskAdvice = equivalent{key: `part of addresses: "192.0.2.100/24"`}
 
 // foreignValues translates schedulers and forwarding methods.
 var foreignValues = map[string]string{
@@ -212,27 +212,27 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 	known := t.known
 	if t.section == realKeys && n.Key == "port" {
 		return problem{
-			message: "the port of a real server is a part of its address",
+			message: "a real server's port is part of its address",
 			legal: t.withPort(n.Text) + `; a port that differs from the service's ` +
 				`needs forward = "nat" or receive = "redirect"`,
 		}
 	}
 	for _, key := range known {
 		if strings.EqualFold(key, n.Key) {
-			return problem{message: "unknown key: keys are case-sensitive", suggestion: key}
+			return problem{message: "unknown setting: names are case-sensitive", suggestion: key}
 		}
 	}
 	hasPriority := t.section == vrrpKeys && t.hasPriorityFor(n.Key)
 	namesNode := t.section == nodeKeys || hasPriority
 	if n.Kind == syntax.Table && namesNode {
 		return problem{
-			message: "there are no tables for single nodes",
+			message: "there are no per-node tables",
 			legal: "priority = { lvs1 = 150, lvs2 = 100 } in [[vrrp]]; " +
 				"for an interface or address that differs between nodes, use a template" + templateExample,
 		}
 	}
 	if opposite := t.opposite(n); opposite != "" {
-		return problem{message: "unknown key: haldir has a key for the opposite", suggestion: opposite}
+		return problem{message: "unknown setting: haldir has the opposite setting", suggestion: opposite}
 	}
 	if t.section == vrrpKeys && n.Key == "check" {
 		return t.misplacedCheck(n)
@@ -243,7 +243,7 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 	tableName := header[lastDot+1:]
 	keys := checkKeysOfURL(n.Text)
 	if keys != "" && n.Kind == syntax.String && tableName == "check" {
-		return problem{message: "unknown key: write the parts of the URL as separate keys", suggestion: keys}
+		return problem{message: "unknown setting: write the parts of the URL as separate settings", suggestion: keys}
 	}
 	lower := strings.ToLower(n.Key)
 	ours := cmp.Or(foreignByTable[tableName][lower], foreignKeywords[lower])
@@ -260,7 +260,7 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 			_, subtable, nested := strings.Cut(path, ".")
 			if nested && subtable == n.Key {
 				return problem{
-					message:    "unknown table: it belongs to another table",
+					message:    "unknown table: it belongs inside another table",
 					legal:      s.header + " below that table",
 					suggestion: s.header,
 				}
@@ -269,22 +269,22 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 	}
 
 	if near := spelling.Nearest(n.Key, known); near != "" {
-		return problem{message: "unknown key", suggestion: near}
+		return problem{message: "unknown setting", suggestion: near}
 	}
 	if home := headerOf(n.Key); home != "" {
-		return problem{message: "unknown key here", legal: commaList(known) + "; " + n.Key + " is a key of " + home}
+		return problem{message: "unknown setting here: it belongs in " + home, legal: commaList(known)}
 	}
-	return problem{message: "unknown key", legal: commaList(known)}
+	return problem{message: "unknown setting", legal: commaList(known)}
 }
 
 // foreignKey returns the problem of a keyword of another program.
 func (t *table) foreignKey(n *syntax.Node, ours equivalent) problem {
-	const inHaldir = "unknown key: in haldir it is "
+	const inHaldir = "unknown setting: in haldir it is "
 	ownHeader := "[" + t.node.Header() + "]"
 	belongsHere := ours.table == "" || ours.table == "[service.check]" || ours.table == ownHeader
 	switch {
 	case ours.needless != "":
-		return problem{message: "unknown key: it is not needed: " + ours.needless}
+		return problem{message: "unknown setting, and you don't need it: " + ours.needless}
 	case ours.key == "" && hasHeader(n):
 		return problem{message: inHaldir + ours.table, suggestion: ours.table}
 	case ours.key == "":
@@ -325,7 +325,7 @@ func (t *table) opposite(n *syntax.Node) string {
 // renamed returns the problem for a key n that has a different name in haldir. If possible, it suggests
 // the haldir key with a legal value.
 func (t *table) renamed(n *syntax.Node, name string) problem {
-	prob := problem{message: "unknown key: in haldir it is called " + name}
+	prob := problem{message: "unknown setting: in haldir it is called " + name}
 	if t.section != nil {
 		k := t.section.find(name)
 		prob.legal = k.kind.legal()

@@ -198,7 +198,7 @@ func name() kind { return parsed[string]{nameLegal, parseName} }
 // group is a table with keys of its own.
 type group struct{ *section }
 
-func (k group) legal() string { return k.header + " followed by its keys" }
+func (k group) legal() string { return k.header + " followed by its settings" }
 
 func (k group) read(v value, into any) problem {
 	if t := v.table(); t != nil {

@@ -23,7 +23,7 @@ func (doc *document) warnPreemptedLeader(b *vrrpBlock) {
 	if !doc.config.FollowsLeader(b.VRRP) {
 		return
 	}
-	const harm = "a former leader that restarts can take the addresses from the real one, and writes get lost"
+	const harm = "a former leader that restarts can take the VIP from the real one, and writes get lost"
 	owner := func(node string) bool { return b.Priorities.For(node) == track.Owner }
 	switch {
 	case b.Preempt:

@@ -288,9 +288,13 @@ func TestFolderErrors(t *testing.T) {
 		`conf.d/a.toml:1:1: api: the table [api] exists already, at haldir.toml:8`,
 		`conf.d/a.toml:5:8: vrrp "edge" name = "edge": another [[vrrp]] block has this name, at haldir.toml:3`,
 		`conf.d/a.toml:7:13: vrrp "edge" router_id = 51: another [[vrrp]] block uses this router_id on the same interface, at haldir.toml:5 (allowed: one router_id for each block on an interface)`,
-		`conf.d/a.toml:8:14: vrrp "edge" addresses[0] = "192.0.2.100/24": 192.0.2.100 is already a virtual address, at haldir.toml:6`,
-		`conf.d/b.toml:1:1: not the header of a table (allowed: [name] or [[name]] on its own line; did you mean [node]?)`,
-		`conf.d/c.toml:4:35: service "web" real[0].port: the port of a real server is a part of its address (allowed: address = "192.0.2.11:80"; a port that differs from the service's needs forward = "nat" or receive = "redirect")`,
+		`conf.d/a.toml:8:14: vrrp "edge" addresses[0] = "192.0.2.100/24": 192.0.2.100 is already a VIP, ` +
+			`at haldir.toml:6`,
+		`conf.d/b.toml:1:1: not a valid table header (allowed: [name] or [[name]] on its own line; ` +
+			`did you mean [node]?)`,
+		`conf.d/c.toml:4:35: service "web" real[0].port: a real server's port is part of its address (allowed: ` +
+			`address = "192.0.2.11:80"; a port that differs from the service's needs forward = "nat" or receive = ` +
+			`"redirect")`,
 	}
 	want := strings.Join(lines, "\n")
 	if got := strings.ReplaceAll(err.Error(), folder+"/", ""); got != want {

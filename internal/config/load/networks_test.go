@@ -76,7 +76,7 @@ func TestNetworksAreCompared(t *testing.T) {
 		},
 		"prefix too narrow": {
 			text: dr(`addresses = ["192.0.2.100/25"]`),
-			want: `would use the virtual address to connect to 192.0.2.0/25`,
+			want: `would use the VIP to connect to 192.0.2.0/25`,
 		},
 		"prefix of IPv4 for IPv6": {
 			text: dr(`addresses = ["192.0.2.100/24", "2001:db8::100/24"]`),
@@ -141,7 +141,15 @@ func TestNetworksAreCompared(t *testing.T) {
 		},
 		"nat without a gateway": {
 			text: nat(usualAddress),
-			want: `no virtual address is in its network 10.0.0.0/24`,
+			want: `there is no VIP in this server's network 10.0.0.0/24`,
+		},
+		"the gateway goes into addresses": {
+			text: nat(usualAddress),
+			want: `"10.0.0.1/24 dev eth1" in the addresses setting`,
+		},
+		"with vmac, the gateway goes into also": {
+			text: nat(usualAddress + "\nvmac = true"),
+			want: `"10.0.0.1/24 dev eth1" in the also setting`,
 		},
 		"nat with a gateway": {
 			text: nat(usualAddress + "\nalso = [\"10.0.0.254/24 dev eth1\"]"),

@@ -27,15 +27,15 @@ func (doc *document) warnNodes() {
 			isAddress := err == nil
 			if isAddress && name != node {
 				doc.report.warn(b.byNode[name].as(theKey), problem{
-					message: "expected the name of a node, not an address: " +
-						"a host recognises itself by this only as its [node] name",
+					message: "expected a node name, not an address: this matches a host only if you set it as its " +
+						"[node] name",
 					legal: "short host names, such as lvs1",
 				})
 			}
 			isRole := slices.Contains(roleNames, strings.ToLower(name))
 			if isRole && !slices.Contains(listed, node) {
 				doc.report.warn(b.byNode[name].as(theKey), problem{
-					message: "expected the name of a node, not its role: no host recognises itself by this",
+					message: "expected a node name, not a role: priority is looked up by host name",
 					legal:   fmt.Sprintf("short host names; this host is %s", node),
 				})
 			}
@@ -53,7 +53,7 @@ func (doc *document) warnNodes() {
 	}
 	for i, name := range names {
 		if !slices.Contains(names, node) {
-			doc.warnName(name, node, fmt.Sprintf("this node is %q, which no priority lists", node))
+			doc.warnName(name, node, fmt.Sprintf("this node is %q, which isn't listed in priority", node))
 		}
 		for _, other := range names[:i] {
 			wrong, right := name, other
@@ -61,7 +61,7 @@ func (doc *document) warnNodes() {
 				wrong, right = other, name
 			}
 			message := "another priority has " + right +
-				": haldir takes these for two nodes, and neither can be backup of both routers"
+				": haldir treats these as two nodes, so neither can back up both virtual routers"
 			doc.warnName(wrong, right, message)
 		}
 	}
@@ -98,7 +98,7 @@ func (doc *document) warnParticipation(names []string) {
 		unusual := shared != 0 && shared != defaultPriority && shared != track.Owner
 		if b.isSet("priority") && unusual {
 			doc.report.warn(b.at("priority"), problem{
-				message: "a number is the priority of all nodes, also of the other one",
+				message: "a single number gives every node the same priority",
 				legal:   fmt.Sprintf("the same table on all nodes: { %s = 150, … = 100 }", doc.node),
 			})
 		}
@@ -113,8 +113,10 @@ func (doc *document) warnParticipation(names []string) {
 		})
 		if !misspelt {
 			doc.report.warn(b.atKey("priority"), problem{
-				message: fmt.Sprintf("this host is %s, which has no priority, so it takes no part", doc.node),
-				legal:   "the host names of both nodes; to check the file for another host, haldir check --node NAME",
+				message: fmt.Sprintf("this host is %s, which isn't listed in priority, so it can't be a node",
+					doc.node),
+				legal: "the host names of both nodes; to check the config for another host, " +
+					"run haldir check --node NAME",
 			})
 		}
 	}

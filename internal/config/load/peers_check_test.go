@@ -100,19 +100,19 @@ func TestDoubtfulNamesOfNodesAreWarnings(t *testing.T) {
 			name:     "a third host",
 			node:     "build",
 			priority: "{ lvs1 = 150, lvs2 = 100 }",
-			want:     "this host is build, which has no priority, so it takes no part",
+			want:     "this host is build, which isn't listed in priority, so it can't be a node",
 		},
 		{
 			name:     "hosts that are named like roles",
 			node:     "build",
 			priority: "{ primary = 150, standby = 100 }",
-			want:     "expected the name of a node, not its role",
+			want:     "expected a node name, not a role",
 		},
 		{
 			name:     "nodes that are named by addresses",
 			node:     "192.0.2.1",
 			priority: `{ "192.0.2.1" = 150, "192.0.2.2" = 100 }`,
-			want:     "expected the name of a node, not an address",
+			want:     "expected a node name, not an address",
 		},
 	}
 	for _, test := range tests {

@@ -44,7 +44,7 @@ func ineffectiveWeights(c *config.Config, v config.VRRP) (out []string) {
 	hasOwnWarning := first.Healthy == track.Owner || notAboveFloor(c, v) != nil
 	alwaysWins := !first.Out && first.Low >= second.Healthy
 	if alwaysWins && !hasOwnWarning {
-		out = append(out, fmt.Sprintf("no tracker can move the addresses away from %s, "+
+		out = append(out, fmt.Sprintf("no tracker can move the VIP away from %s, "+
 			"whose priority is at least %d, while %s has %d: use larger weights, or none",
 			nodes[0], first.Low, nodes[1], second.Healthy))
 	}
@@ -107,8 +107,8 @@ func (doc *document) warnLowPriorities(b *vrrpBlock) {
 			node = named[0]
 		}
 		doc.report.warn(at(node), problem{
-			message: "1 marks a last resort: a node with a different file takes over from this one at once, " +
-				"also with preempt = false or preempt_delay",
+			message: "1 marks a last resort: a node with a different config takes over from this one immediately, " +
+				"even with preempt = false or preempt_delay",
 			legal: "3 or more, or the same table on all nodes",
 		})
 	}

@@ -140,7 +140,8 @@ func TestTrackerWithoutEffectCausesWarning(t *testing.T) {
 			priorities: table(150, 100),
 			preempt:    true,
 			trackers:   []config.Tracker{weightedTracker(-20)},
-			want:       "no tracker can move the addresses away from lvs1, whose priority is at least 130, while lvs2 has 100",
+			want: "no tracker can move the VIP away from lvs1, whose priority is at least 130, " +
+				"while lvs2 has 100",
 		},
 		{
 			name:       "to a tie",

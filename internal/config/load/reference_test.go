@@ -72,7 +72,7 @@ const unknownKey = "zzzzzzzzzzzz = 1\n"
 func legalKeys(t *testing.T, document string) []string {
 	t.Helper()
 	_, err := tryLoadText(t, document, testHost())
-	_, legal, found := strings.Cut(fmt.Sprint(err), "zzzzzzzzzzzz: unknown key (allowed: ")
+	_, legal, found := strings.Cut(fmt.Sprint(err), "zzzzzzzzzzzz: unknown setting (allowed: ")
 	if !found {
 		t.Fatalf("error %v for\n%s", err, document)
 	}

@@ -140,7 +140,7 @@ func (t *table) finish() {
 		}
 		reported := slices.Contains(t.suggested, key) || t.misplacedInSubtable(key)
 		if !reported {
-			t.found.add(t.as(theBlock), problem{message: fmt.Sprintf("the key %q is missing", key)})
+			t.found.add(t.as(theBlock), problem{message: fmt.Sprintf("the required setting %q is missing", key)})
 		}
 	}
 }
@@ -212,7 +212,7 @@ func (t *table) subtable(key string) *table {
 // table returns v as a table. If v is not a table, it reports an error and returns nil.
 func (v value) table() *table {
 	if v.node.Kind != syntax.Table {
-		v.reportType("a table", "["+v.node.Header()+"] followed by its keys", "")
+		v.reportType("a table", "["+v.node.Header()+"] followed by its settings", "")
 		return nil
 	}
 	return &table{place: v.place, found: v.found}

@@ -96,7 +96,7 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 	case 1: // as it should be
 	default:
 		t.found.add(t.at(given[1]), problem{
-			message: "a tracker has only one subject, and this one already has " + given[0],
+			message: "a tracker can track only one thing, and this one already has " + given[0],
 			legal:   "a tracker { … } for each",
 		})
 		return b, false
@@ -118,7 +118,7 @@ func (l *loader) decodeTracker(t *table) (trackBlock, bool) {
 	switch {
 	case b.Leader && b.weight.good:
 		t.found.add(b.leader.place, problem{
-			message: "with a weight, a node that is not the leader could have the addresses",
+			message: "with a weight, a node that is not the leader could hold the VIP",
 			legal:   "leader or weight",
 		})
 	case b.Leader && !slices.Contains(leaderKinds, b.Kind):
@@ -233,7 +233,7 @@ func (l *loader) decodeTrackProcess(t *table, b *trackBlock) {
 		rest = strings.TrimSpace(rest)
 		t.found.warn(t.atKey("process"), problem{
 			message:    "the name of a program has no spaces",
-			legal:      "only the name, and a separate key for the arguments",
+			legal:      "only the name, and a separate setting for the arguments",
 			suggestion: fmt.Sprintf("process = %q, arguments = %q", program, rest),
 		})
 	}
@@ -329,7 +329,7 @@ func (l *loader) decodeTrackHealth(t *table, b *trackBlock) {
 		if c.child(key) != nil {
 			c.known = append(c.known, key)
 			c.found.add(c.atKey(key), problem{
-				message: "this key belongs next to check",
+				message: "this setting belongs next to check, not inside it",
 				legal:   "{ check = { … }, " + key + " = … }",
 			})
 		}
@@ -378,7 +378,7 @@ func (doc *document) checkLeaders() {
 			if b.Leader && keeper != "" {
 				doc.report.add(b.leader.place, problem{
 					message: "with keep_if_all_down of " + strconv.Quote(keeper) +
-						", a node that is not the leader could have the addresses",
+						", a node that is not the leader could hold the VIP",
 					legal: "leader or keep_if_all_down",
 				})
 			}

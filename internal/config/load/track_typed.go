@@ -54,17 +54,17 @@ func (t *table) missingSubject() problem {
 		}
 	}
 	if check := t.wrapInCheck(); check != "" {
-		return t.suggestContent("the keys of a health check belong in check", check)
+		return t.suggestContent("health check settings belong inside check", check)
 	}
 	isCheckKey := func(key string) bool { return key == "type" || checkHeaderOf(key) != "" }
 	if slices.ContainsFunc(t.keys(), isCheckKey) {
 		return problem{
-			message: "the keys of a health check belong in check",
+			message: "health check settings belong inside check",
 			legal:   `check = { type = "http", port = 80, path = "/health" }`,
 		}
 	}
 	return problem{
-		message: "the subject of the tracker is missing",
+		message: "the tracker doesn't say what to track",
 		legal:   "one of " + commaList(trackSubjects()) + `, as in { process = "haproxy" } or { check = { port = 80 } }`,
 	}
 }
@@ -81,7 +81,7 @@ func (t *table) suggestContent(message, keys string) problem {
 // misplacedCheck returns the problem of a check that is not in a tracker.
 func (t *table) misplacedCheck(n *syntax.Node) problem {
 	prob := problem{
-		message: "unknown key: a check of the server on this host belongs in a tracker",
+		message: "unknown setting: to check a service on this host, use a tracker",
 		legal:   "track = [{ check = { port = 80 } }]",
 	}
 	if n.Kind != syntax.Table {
@@ -150,7 +150,7 @@ func unitProgram(unit string) string {
 func wrongProcess(name string) problem {
 	if program := unitProgram(name); program != name && isName(program) {
 		return problem{
-			message:    "this is a unit of systemd: no process has this name",
+			message:    "this is a systemd unit, not a process name",
 			legal:      "the name of a program",
 			suggestion: "process = " + strconv.Quote(program),
 		}

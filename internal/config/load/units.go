@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 )
 
-const unitLegal = `a unit of systemd, as in "wg-quick@wg0.service"`
+const unitLegal = `a systemd unit, as in "wg-quick@wg0.service"`
 
 // unitTypes are the types of units that haldir can start and stop.
 func unitTypes() []string { return []string{"service", "target", "socket", "timer", "path", "mount"} }

@@ -101,7 +101,7 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	if t.isSet("preempt_delay") && t.isSet("preempt") && !b.Preempt {
 		t.found.add(t.at("preempt_delay"), problem{
 			message: "no effect with preempt = false",
-			legal:   "only one of the two keys",
+			legal:   "only one of the two settings",
 		})
 	}
 	holdsNothing := !hasAddresses && len(b.routes) == 0 && len(b.rules) == 0
@@ -134,7 +134,7 @@ func (t *table) advertisedAddresses() (addresses []field[string], complete bool)
 	if len(addresses) > maxAdvertised {
 		t.found.add(addresses[maxAdvertised].place, problem{
 			message: "an advert can contain only 255 addresses",
-			legal:   "at most 255, and any others in the key also",
+			legal:   "at most 255, and any others in the also setting",
 		})
 		return addresses[:maxAdvertised], false
 	}
@@ -178,8 +178,8 @@ func (l *loader) decodePriorities(nodes *table, b *vrrpBlock) bool {
 		switch {
 		case isMisplacedKey(at.node):
 			l.found.add(at, problem{
-				message: "this key of [[vrrp]] is in the table of nodes",
-				legal:   "the key above [vrrp.priority], or priority = { lvs1 = 150, lvs2 = 100 }",
+				message: "this [[vrrp]] setting ended up in the priority table",
+				legal:   "the setting above [vrrp.priority], or priority = { lvs1 = 150, lvs2 = 100 }",
 			})
 			if node == "addresses" || node == "also" {
 				l.vipsUnknown = true

@@ -171,7 +171,8 @@ func (doc *document) warnAddresses(b *vrrpBlock) {
 		isOnlyAddress := slices.Contains(own, vip) && !slices.ContainsFunc(own, other)
 		if isOnlyAddress {
 			doc.report.fault(f.place, problem{
-				message: fmt.Sprintf("%s is the only address of this host on %s: another master would take it away",
+				message: fmt.Sprintf("%s is the only address of this host on %s: "+
+					"it would move to the other node on a failover",
 					vip, b.Interface),
 				legal: "an address that does not belong to any host",
 			})

@@ -165,7 +165,7 @@ func TestElectionsThatGoWrong(t *testing.T) {
 			name:   "the other node as the only peer, as in a file for each node",
 			keys:   []string{pair, `peers = ["198.51.100.8"]`},
 			own:    first,
-			want:   "if they use the same file, all become master",
+			want:   "if they use the same config, they all become master",
 			unsure: true,
 		},
 		{
