@@ -19,7 +19,7 @@ func TestCheckKnowsWhetherThereIsIPVS(t *testing.T) {
 	want, code := "", exitDone
 	switch state {
 	case netif.ModuleAbsent:
-		want = "this host cannot be a director of services"
+		want = "this host can't load-balance services"
 		code = exitUsage
 	case netif.ModuleUnknown:
 		want = "cannot tell whether this host supports services"
@@ -27,7 +27,7 @@ func TestCheckKnowsWhetherThereIsIPVS(t *testing.T) {
 	withService := writeConfig(t, router+service)
 	status, out, errs := haldir("check", "-c", withService, "--node", "lvs1", "--director")
 	said := out + errs
-	needless := want == "" && strings.Contains(said, "director of services")
+	needless := want == "" && strings.Contains(said, "load-balance services")
 	if status != code || !strings.Contains(said, want) || needless {
 		t.Errorf("ip_vs is %s: exit status %d, %q; want %d, %q", state, status, said, code, want)
 	}
@@ -70,5 +70,9 @@ func TestCheckNamesTheClosedFirewall(t *testing.T) {
 	}
 	if strings.Contains(text, "messages") {
 		t.Errorf("the output is %s, want nothing about messages", text)
+	}
+	_, passed, _ := strings.Cut(text, "These checks passed")
+	if !strings.Contains(passed, "interfaces: found lan") || strings.Contains(passed, "firewall") {
+		t.Errorf("the passed checks are %q, want the interface, but not the firewall", passed)
 	}
 }

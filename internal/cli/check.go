@@ -127,8 +127,10 @@ func (c *checkCommand) run(ctx context.Context) error {
 		return c.invalidConfig(electionErrors)
 	}
 	cfg.Warnings = append(cfg.Warnings, electionWarnings...)
+	var passed []string
 	if c.director {
-		hostErrors, warnings := preflight.Director(ctx, cfg)
+		var hostErrors, warnings config.Diagnostics
+		hostErrors, warnings, passed = preflight.Director(ctx, cfg)
 		if len(hostErrors) > 0 {
 			return c.invalidConfig(hostErrors)
 		}
@@ -167,9 +169,11 @@ func (c *checkCommand) run(ctx context.Context) error {
 	render.PrintWarnings(c.stdout, cfg.Warnings)
 	mayLinger := sync.OnceValue(func() bool { return !c.director || preflight.MayLinger(relay.Try()) })
 	fmt.Fprint(c.stdout, render.Check(cfg, elections, servedHere(cfg), mayLinger))
+	fmt.Fprint(c.stdout, render.HostChecks(passed))
 	render.PrintPools(c.stdout, pools, c.paint())
 	if refused {
-		fmt.Fprintf(c.stderr, "The running haldir would refuse it:\n%s\n", strings.Join(running.Errors, "\n"))
+		fmt.Fprintf(c.stderr, "The running haldir would refuse to reload this config:\n%s\n",
+			strings.Join(running.Errors, "\n"))
 	}
 	return failUnless(success)
 }
@@ -179,7 +183,7 @@ func (c *checkCommand) exampleNotice() config.Diagnostics {
 	if c.as != "" || !setup.IsExample(c.config.Path) {
 		return nil
 	}
-	return config.Diagnostics{{File: load.Main(c.config.Path), Message: "this is " + exampleHint}}
+	return config.Diagnostics{{File: load.Main(c.config.Path), Message: "this is still " + exampleHint}}
 }
 
 // invalidConfig prints the errors of a configuration and ends the command with status 2.
@@ -211,7 +215,7 @@ func (c *checkCommand) dryRunReload(ctx context.Context, cfg *config.Config) *re
 	}
 	result, err := c.client().Reconfigure(ctx, request)
 	if err != nil {
-		fmt.Fprintf(c.stderr, "haldir: unknown whether the running haldir would accept this: %v\n", err)
+		fmt.Fprintf(c.stderr, "haldir: can't tell whether the running haldir would accept this config: %v\n", err)
 		return nil
 	}
 	return &render.ReloadVerdict{Accepts: len(result.Errors) == 0, Errors: result.Errors}

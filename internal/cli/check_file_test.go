@@ -30,8 +30,8 @@ func TestCheckWarnsOfMissingInterface(t *testing.T) {
 	if status != exitDone || strings.Contains(out, "warning") {
 		t.Errorf("on a real server: exit status %d, %q; want no warning", status, out)
 	}
-	const notANode = `This host, "rs1", is not a node: priority names only lvs1`
-	if !strings.Contains(out, notANode) || !strings.Contains(out, "haldir run does not start here") {
+	const notANode = `This host, "rs1", is not a node: priority lists only lvs1`
+	if !strings.Contains(out, notANode) || !strings.Contains(out, "haldir won't start here") {
 		t.Errorf("on a real server: %q lacks the note that this host is not a node", out)
 	}
 	path = writeConfig(t, router)
@@ -107,7 +107,7 @@ forward = %q
 real = [{ address = %q }]
 check = [%s]
 `
-	const hint = `Service "web" sends clients to port 80, only its check 8080. To send clients to that port too, ` +
+	const hint = `Service "web" sends clients to port 80, but checks port 8080. To send clients to that port too, ` +
 		`set address = "10.1.0.11:8080".`
 	tests := []struct {
 		forward, real, checks string
@@ -124,7 +124,7 @@ check = [%s]
 	for _, test := range tests {
 		path := writeConfig(t, router+fmt.Sprintf(web, test.forward, test.real, test.checks))
 		status, out, errs := haldir("check", "-c", path, "--node", "lvs1")
-		hinted := strings.Contains(out, "only its check")
+		hinted := strings.Contains(out, "but checks port")
 		right := hinted == test.wantHint && hinted == strings.Contains(out, hint)
 		if status != exitDone || !right || strings.Contains(errs, "8080") {
 			t.Errorf("%+v: exit status %d, %s%s", test, status, out, errs)

@@ -20,7 +20,7 @@ func TestCheckFindsAnAddressInUse(t *testing.T) {
 	file := strings.Replace(remediesFile, `/24"`, `/24", "192.0.2.101/24", "2001:db8::100/64"`, 1)
 	node.Write(testsite.ConfigPath, file, 0o644)
 
-	const want = "02:00:00:00:00:09 answers for 192.0.2.100, 2001:db8::100, and no master"
+	const want = "02:00:00:00:00:09 answers for 192.0.2.100, 2001:db8::100, but no VRRP master"
 	if got := node.run("haldir check --director"); !strings.Contains(got, want) {
 		t.Errorf("got %s, want %q", got, want)
 	}

@@ -39,7 +39,7 @@ func (s *site) followInit(arguments string, realServers ...string) {
 	}
 	for _, name := range []string{"web1", "web2"} {
 		s.hosts[name].repeatUntil("haldir check --director", "no warning or advice", func(out string, err error) bool {
-			return err == nil && !strings.Contains(out, "warning") && !strings.Contains(out, "Worth setting")
+			return err == nil && !strings.Contains(out, "warning") && !strings.Contains(out, "Consider setting")
 		})
 	}
 }

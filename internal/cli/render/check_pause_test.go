@@ -10,8 +10,8 @@ import (
 
 func TestCheckNamesThePriceOfMaxPause(t *testing.T) {
 	byInterval := map[time.Duration]string{
-		100 * time.Millisecond: "their reset comes at least 2.3s after the takeover",
-		time.Second:            "adds nothing",
+		100 * time.Millisecond: "after a crash, they hang for at least 2.3s more",
+		time.Second:            "has no effect",
 	}
 	for interval, want := range byInterval {
 		if got := describePause(config.VRRP{Interval: interval, MaxPause: 2 * time.Second}); !strings.Contains(got, want) {

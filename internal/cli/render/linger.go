@@ -13,7 +13,8 @@ import (
 func Lingers(all []api.LingerStatus) string {
 	var b strings.Builder
 	for _, l := range all {
-		fmt.Fprintf(&b, "%s: %s may finish on this node, for %s more\n", l.Router, lingering(l.Connections), timeLeft(l.Left))
+		fmt.Fprintf(&b, "%s: %s may finish on this node for another %s\n",
+			l.Router, lingering(l.Connections), timeLeft(l.Left))
 	}
 	return b.String()
 }
@@ -53,8 +54,8 @@ func connectionNotes(c api.HandedConnections) (notes []string) {
 		notes = append(notes, phrase.Count(c.Cut, "connection")+" cut"+remedy)
 	}
 	if c.Uncopied != "" {
-		notes = append(notes, "the successor may lack idle connections and persistence, "+
-			"because the copy of the table was not complete: "+c.Uncopied)
+		notes = append(notes, "the new master may be missing idle connections and persistence, "+
+			"because the connection table wasn't fully copied: "+c.Uncopied)
 	}
 	return notes
 }

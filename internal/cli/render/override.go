@@ -56,14 +56,15 @@ func OnlyHere(s api.Status, intended bool) string {
 	mayHaveUnknownNodes := others == "" && len(s.Anycast) > 0
 	if mayHaveUnknownNodes && !intended {
 		return fmt.Sprintf("warning: this applies only to %s%s\n",
-			s.Node, phrase.Remedy("repeat the command on each node that offers the address"))
+			s.Node, phrase.Remedy("repeat the command on each node that offers the VIP"))
 	}
 	if others == "" {
 		return ""
 	}
 	text := fmt.Sprintf("warning: this applies only to %s, not to %s, which may take over", s.Node, others)
 	if !intended {
-		text += phrase.Remedy("repeat the command there; with a key from haldir pair key, one command applies to both")
+		text += phrase.Remedy("repeat the command there; with a pair key (see haldir pair key), " +
+			"one command applies to both")
 	}
 	return text + "\n"
 }
@@ -118,7 +119,7 @@ func Returned(server api.Server) string {
 	case !m.Master:
 		clients = "this node does not have the address"
 	case m.Idle:
-		clients = "it gets no new clients, because it has the weight 0 on " + m.Node
+		clients = "it gets no new clients, because its weight is 0 on " + m.Node
 	}
 	missed := slicesx.Filter(server.Others, func(o api.Partnership) bool { return o.Problem != "" })
 	return fmt.Sprintf("%s %s: %s; %s%s", server.Service, server.Real, check, clients, Others(missed))
@@ -138,8 +139,7 @@ func LostQuorum(servers []api.Server) (text string) {
 func NeededBy(machine string, services []string) string {
 	return fmt.Sprintf("without %s, %s would have too few working real servers; nothing was changed%s",
 		machine, phrase.List(services, maxListed),
-		phrase.Remedy("first add a server, or repair or undrain one that haldir status lists; "+
-			"--force accepts the outage"))
+		phrase.Remedy("first add a server, or fix or undrain one that haldir status lists; --force accepts the outage"))
 }
 
 // DrainProgress returns the progress line of a drain. The parameter peak is the largest number of connections so far.

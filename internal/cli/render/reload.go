@@ -20,8 +20,8 @@ func Reload(request api.ReconfigureRequest, result api.ReloadResult) string {
 			continue
 		}
 		if away {
-			fmt.Fprintf(&b, "%s will follow, if its version accepts the file, ", n.Node)
-			fmt.Fprintf(&b, "once the change is confirmed and it can be reached: %s\n", n.Later)
+			fmt.Fprintf(&b, "%s will apply the change, if its version accepts the config, ", n.Node)
+			fmt.Fprintf(&b, "once you have confirmed it and the node is reachable: %s\n", n.Later)
 			fmt.Fprintf(&b, "if %s returns before that, it may take over with its old configuration\n", n.Node)
 			continue
 		}
@@ -37,7 +37,7 @@ func Reload(request api.ReconfigureRequest, result api.ReloadResult) string {
 	case request.DryRun && unchanged:
 		fmt.Fprintln(&b, "no difference from the running configuration")
 	case request.DryRun:
-		fmt.Fprintln(&b, "this would change; nothing has been changed")
+		fmt.Fprintln(&b, "dry run: these changes were not applied")
 	case unchanged && len(result.Others) == 0:
 		fmt.Fprintln(&b, "applied; no difference")
 	}
@@ -77,13 +77,13 @@ func describeRollback(result api.ReloadResult) string {
 		runsUnreached := o.Problem != "" && o.Problem != api.PartnerSilent
 		if runsUnreached {
 			missed = "was not reached"
-			restart += o.Node + " rolls back when its time to confirm is over, if haldir still runs there. " +
-				"A start applies its files, so check those first\n"
+			restart += o.Node + " will roll back when its confirmation timeout expires, " +
+				"if haldir is still running there. Starting haldir applies the config on disk, so check that first\n"
 		}
 		text += aboutOther(o, also, missed)
 	}
 	if result.RolledBack != nil {
-		text += "; the file on disk is unchanged: correct it before the next reload or restart applies it"
+		text += "; the file on disk is unchanged, so fix it before the next reload or restart applies it"
 	}
 	return text + "\n" + restart
 }

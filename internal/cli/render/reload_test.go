@@ -24,7 +24,7 @@ func TestReloadOfThePairIsDescribed(t *testing.T) {
 a weight
 on lvs1:
 no difference
-lvs3 will follow, if its version accepts the file, once the change is confirmed and it can be reached: it is silent
+lvs3 will apply the change, if its version accepts the config, once you have confirmed it and the node is reachable: it is silent
 if lvs3 returns before that, it may take over with its old configuration
 will be undone at 03:04:05 unless you run haldir confirm
 `
@@ -34,8 +34,8 @@ will be undone at 03:04:05 unless you run haldir confirm
 }
 
 func TestRollbackNamesTheNodes(t *testing.T) {
-	const later = "lvs2 rolls back when its time to confirm is over, if haldir still runs there. " +
-		"A start applies its files, so check those first\n"
+	const later = "lvs2 will roll back when its confirmation timeout expires, if haldir is still running there. " +
+		"Starting haldir applies the config on disk, so check that first\n"
 	here := []string{"a weight"}
 	tests := map[string]api.ReloadResult{
 		"a weight\nrolled back only on this node\n": {Changes: here},

@@ -103,7 +103,7 @@ func (s *survey) stranger(vip netip.Addr) (mac string, found bool) {
 func usedAddresses(cfg *config.Config, surveys []*survey, heard []facts.Advert) (found config.Diagnostics) {
 	for _, s := range surveys {
 		if s.err != nil && !errors.Is(s.err, arp.ErrNoARP) {
-			text := "cannot tell whether a virtual address is in use: " + s.err.Error()
+			text := "cannot tell whether a VIP is already in use: " + s.err.Error()
 			found = append(found, config.Diagnostic{File: cfg.Files[0], Message: text})
 		}
 	}
@@ -114,9 +114,9 @@ func usedAddresses(cfg *config.Config, surveys []*survey, heard []facts.Advert) 
 		used := strangers(v, surveys)
 		for _, mac := range slices.Sorted(maps.Keys(used)) {
 			const maxNamed = 3
-			text := fmt.Sprintf("address in use: %s answers for %s, and no master was heard; "+
-				"haldir would take the address from that host%s", mac, phrase.List(used[mac], maxNamed),
-				phrase.Remedyf("if it is the other node, %s; otherwise choose a free address", advertRemedy(v)))
+			text := fmt.Sprintf("address in use: %s answers for %s, but no VRRP master was heard; "+
+				"haldir would take the VIP away from that host%s", mac, phrase.List(used[mac], maxNamed),
+				phrase.Remedyf("if that is the other node, %s; otherwise choose an unused VIP", advertRemedy(v)))
 			found = append(found, cfg.AboutVRRP(v.Name, text, ""))
 		}
 	}
@@ -148,7 +148,7 @@ func isFromMaster(v config.VRRP, a facts.Advert) bool {
 // advertRemedy returns what to change if the adverts of a block do not arrive.
 func advertRemedy(v config.VRRP) string {
 	if len(v.Peers) > 0 {
-		return "check the addresses in peers, and let IP protocol 112 pass"
+		return "check the addresses in peers and allow IP protocol 112"
 	}
-	return "the network may drop multicast, so list the IP addresses of the nodes in peers"
+	return "the network may drop multicast, so list the nodes' IP addresses in peers"
 }

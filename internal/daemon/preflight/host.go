@@ -20,19 +20,23 @@ import (
 )
 
 // Director checks whether this host can be a director with a configuration. It returns either errors or warnings. If
-// there are no errors, it listens to the network for a few seconds.
-func Director(ctx context.Context, cfg *config.Config) (errs, warnings config.Diagnostics) {
+// there are no errors, it listens to the network for a few seconds, and also lists the tests that passed.
+func Director(ctx context.Context, cfg *config.Config) (errs, warnings config.Diagnostics, passed []string) {
 	errs, kernelWarnings := Kernel(ctx, cfg)
 	if len(errs) > 0 {
-		return errs, nil
+		return errs, nil, nil
 	}
 	manager := systemd.Systemd{Run: script.RunSafe}
 	unitProblem := func(unit string, listed []string) string {
 		return cmp.Or(manager.Problem(ctx, unit), manager.Survivors(ctx, unit, listed))
 	}
-	segmentWarnings := Listen(ctx, cfg, false /* ownAdverts */).warnings()
+	segment := Listen(ctx, cfg, false /* ownAdverts */)
 	unitWarnings := checkUnits(cfg, unitProblem)
-	return nil, slices.Concat(kernelWarnings, segmentWarnings, unitWarnings)
+	if len(kernelWarnings) == 0 {
+		passed = kernelFeatures(cfg)
+	}
+	passed = append(passed, segment.passed()...)
+	return nil, slices.Concat(kernelWarnings, segment.warnings(), unitWarnings), passed
 }
 
 // Kernel checks whether this kernel has the features that a config needs. It returns either errors or warnings.
@@ -74,7 +78,7 @@ func checkIPVS(
 		found.Message = "cannot tell whether this host supports services: " + err.Error()
 		return nil, config.Diagnostics{found}
 	case state == netif.ModuleAbsent:
-		found.Message = "this host cannot be a director of services: its kernel has no ip_vs module"
+		found.Message = "this host can't load-balance services: its kernel has no ip_vs module"
 		found.Legal = "a kernel with CONFIG_IP_VS, and its modules"
 		return config.Diagnostics{found}, nil
 	case state == netif.ModuleAvailable:

@@ -44,7 +44,7 @@ func TestCheckProposesAFreeRouterID(t *testing.T) {
 		}
 	}
 	const warningStart = `haldir.toml: vrrp "edge" router_id = 51: ` +
-		`192.0.2.7 uses the same number for other addresses (did you mean router_id = `
+		`192.0.2.7 already uses this router_id for other VIPs (did you mean router_id = `
 	partner := advert(51, "192.0.2.100")
 	stranger := advert(51, "192.0.2.200")
 	tests := map[string]struct {

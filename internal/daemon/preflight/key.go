@@ -30,6 +30,6 @@ func LacksKey(cfg *config.Config, folder string) (warnings config.Diagnostics) {
 	if err == nil {
 		return nil
 	}
-	message := "haldir will not start, unless systemd passes it the pair key: " + err.Error()
+	message := "haldir won't start unless systemd passes it the pair key: " + err.Error()
 	return config.Diagnostics{{File: cfg.Files[0], Message: message}}
 }

@@ -117,7 +117,7 @@ func (s Segment) warnings() config.Diagnostics {
 		found = append(found, config.Diagnostic{File: cfg.Files[0], Message: text})
 	}
 	for _, u := range heard.Unknown {
-		text := fmt.Sprintf("cannot read %s, so an address or a router_id may be in use: %s", u.What, u.Reason)
+		text := fmt.Sprintf("cannot read %s, so the VIP or router_id may already be in use: %s", u.What, u.Reason)
 		found = append(found, config.Diagnostic{File: cfg.Files[0], Message: text})
 	}
 	return found
@@ -135,7 +135,7 @@ func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagn
 			File:    cfg.Files[0],
 			Path:    fmt.Sprintf("vrrp %q router_id", v.Name),
 			Value:   strconv.Itoa(int(v.RouterID)),
-			Message: fmt.Sprintf("%s uses the same number for other addresses", advert.Source),
+			Message: fmt.Sprintf("%s already uses this router_id for other VIPs", advert.Source),
 		}
 		if id, free := freeRouterID(cfg.VRRP, v.VIPs()[0], heard); free {
 			warning.Suggestion = fmt.Sprintf("router_id = %d", id)

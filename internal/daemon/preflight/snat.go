@@ -45,8 +45,8 @@ func trySNAT(rules []snat.Rule) error {
 	ipvsLoaded := err == nil
 	_, err = netif.ReadSysctl(netif.IPVSConntrack)
 	if ipvsLoaded && errors.Is(err, fs.ErrNotExist) {
-		return errors.New("the IPVS of this kernel lacks connection tracking" +
-			phrase.Remedy("a kernel with CONFIG_IP_VS_NFCT"))
+		return errors.New("this kernel's IPVS lacks connection tracking" +
+			phrase.Remedy("use a kernel with CONFIG_IP_VS_NFCT"))
 	}
 	return snat.Try(rules)
 }

@@ -60,84 +60,88 @@ func TestFailedTrackersAreExplained(t *testing.T) {
 			name:    "the virtual address",
 			tracker: check("tcp", 80),
 			result:  refused,
-			want:    "tracker tcp fails here now: connection refused; haproxy listens only on 192.0.2.100:80: use bind *:80",
+			want: "tracker tcp is failing on this host: connection refused; " +
+				"haproxy listens only on 192.0.2.100:80: use bind *:80",
 		},
 		{
 			name:    "another port",
 			tracker: check("tcp", 81),
 			result:  refused,
-			want:    "tracker tcp fails here now: connection refused; nothing listens on TCP port 81, but nginx on port 8080",
+			want: "tracker tcp is failing on this host: connection refused; nothing listens on TCP port 81, " +
+				"but nginx on port 8080",
 		},
 		{
 			name:    "a TCP check of a UDP server",
 			tracker: check("tcp", 1194),
 			result:  refused,
-			want: "tracker tcp fails here now: connection refused; " +
+			want: "tracker tcp is failing on this host: connection refused; " +
 				"nothing listens on TCP port 1194, but openvpn listens on UDP port 1194: " + useUDP,
 		},
 		{
 			name:    "DNS over TCP to a UDP server",
 			tracker: dnsOverTCP,
 			result:  refused,
-			want: "tracker dns fails here now: connection refused; " +
+			want: "tracker dns is failing on this host: connection refused; " +
 				"nothing listens on TCP port 53, but dnsmasq listens on UDP port 53: " + useUDP,
 		},
 		{
 			name:    "a UDP server at another address",
 			tracker: check("dns", 53),
 			result:  refused,
-			want: "tracker dns fails here now: connection refused; " +
-				"dnsmasq listens only on 192.0.2.2:53: have it listen on all addresses",
+			want: "tracker dns is failing on this host: connection refused; " +
+				"dnsmasq listens only on 192.0.2.2:53: configure it to listen on all addresses",
 		},
 		{
 			name:    "a UDP check of a TCP server",
 			tracker: check("udp", 22),
 			result:  refused,
-			want: "tracker udp fails here now: connection refused; " +
+			want: "tracker udp is failing on this host: connection refused; " +
 				`nothing listens on UDP port 22, but sshd listens on TCP port 22: use a TCP check, such as type = "tcp"`,
 		},
 		{
 			name:    "a redirect",
 			tracker: check("http", 80),
 			result:  status(302, "status 302 to https://x/"),
-			want:    `tracker http fails here now: unexpected status, status 302 to https://x/: expect = { status = ["200-399"] }, or type = "tcp"`,
+			want: `tracker http is failing on this host: unexpected status, status 302 to https://x/: ` +
+				`to accept redirects, set expect = { status = ["200-399"] }, or use type = "tcp"`,
 		},
 		{
 			name:    "TLS",
 			tracker: check("http", 6443),
 			result:  status(400, "status 400"),
-			want:    `tracker http fails here now: unexpected status, status 400: type = "https" if this server expects TLS`,
+			want: `tracker http is failing on this host: unexpected status, status 400: ` +
+				`use type = "https" if this server expects TLS`,
 		},
 		{
 			name:    "a certificate",
 			tracker: check("https", 6443),
 			result:  healthcheck.Result{Reason: healthcheck.ReasonCertificate, Detail: "for other names"},
-			want: "tracker https fails here now: certificate refused, for other names: " +
-				"sni with a name in the certificate, ca with the file of its issuer, or skip_verify = true",
+			want: "tracker https is failing on this host: certificate refused, for other names: " +
+				"set sni to a name in the certificate, set ca to its issuer's PEM file, or set skip_verify = true",
 		},
 		{
 			name:    "a misspelt process",
 			tracker: processTracker(track.Process{Name: "haprox"}),
 			result:  healthcheck.Result{Reason: "process not running", Detail: "0 of 1"},
-			want:    `no process "haprox" runs here: did you mean "haproxy"?`,
+			want:    `no process "haprox" is running on this host: did you mean "haproxy"?`,
 		},
 		{
 			name:    "a process outside the container",
 			tracker: processTracker(track.Process{Name: "haproxy", Root: container}),
 			result:  healthcheck.Result{Reason: "process not running", Detail: "0 of 1; " + track.OnlyContainer},
-			want:    `no process "haproxy" runs here: ` + track.OnlyContainer,
+			want:    `no process "haproxy" is running on this host: ` + track.OnlyContainer,
 		},
 		{
 			name:    "too few processes",
 			tracker: processTracker(track.Process{Name: "named", AtLeast: 2}),
 			result:  healthcheck.Result{Reason: "process not running", Detail: "1 of 2"},
-			want:    "tracker process named fails here now: process not running, 1 of 2",
+			want:    "tracker process named is failing on this host: process not running, 1 of 2",
 		},
 		{
 			name:    "a process with arguments",
 			tracker: processTracker(track.Process{Name: "named", Arguments: "-u bind"}),
 			result:  healthcheck.Result{Reason: "process not running", Detail: "0 of 1"},
-			want:    "tracker process named -u bind fails here now: process not running, 0 of 1",
+			want:    "tracker process named -u bind is failing on this host: process not running, 0 of 1",
 		},
 	}
 	for _, test := range tests {
@@ -169,12 +173,14 @@ func TestTrackersAreProposedForUsualServers(t *testing.T) {
 		{
 			name:    "on all addresses",
 			servers: parseServers("sshd 0.0.0.0:22", "nginx 0.0.0.0:80"),
-			want:    `nginx listens on port 80 here, but nothing tells haldir whether it answers: add track = [{ check = { port = 80 }, every = "300ms" }]`,
+			want: `nginx listens on port 80, but no tracker checks whether it answers: ` +
+				`add track = [{ check = { port = 80 }, every = "300ms" }]`,
 		},
 		{
 			name:    "on the virtual address",
 			servers: parseServers("haproxy 192.0.2.100:80"),
-			want:    `haproxy listens only on 192.0.2.100:80, so it cannot start on a node without that address: use bind *:80, and add track = [{ check = { port = 80 }`,
+			want: `haproxy listens only on 192.0.2.100:80, so it can't start on a node that doesn't hold the VIP: ` +
+				`use bind *:80, and add track = [{ check = { port = 80 }`,
 		},
 		{
 			name:    "elsewhere",
@@ -232,7 +238,8 @@ func TestTrackersAreProposedForUsualServers(t *testing.T) {
 
 func TestRemedyForATrackerOfIPv6NamesThatFamily(t *testing.T) {
 	tracker := config.Tracker{Kind: config.TrackCheck, Address: netip.IPv6Loopback(), Check: &config.Check{Port: 80}}
-	remedies := map[string]string{"haproxy": "bind :::80 v4v6", "nginx": "listen [::]:80", "caddy": "of IPv6"}
+	remedies := map[string]string{"haproxy": "bind :::80 v4v6", "nginx": "listen [::]:80",
+		"caddy": "all IPv6 addresses"}
 	for program, want := range remedies {
 		if got := Misdirected(tracker, parseServers(program + " 0.0.0.0:80")[0]); !strings.HasSuffix(got, want) {
 			t.Errorf("got %q, want %q", got, want)

@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
@@ -98,6 +99,14 @@ func (h *Host) Link(name string) (netif.Link, bool) {
 // Has returns the entries for an address, on any interface.
 func (h *Host) Has(addr netip.Addr) []Address {
 	return slicesx.Filter(h.Addresses, func(a Address) bool { return a.Prefix.Addr() == addr })
+}
+
+// theFirewall is the name of the field Firewall in Host.Unknown.
+const theFirewall = "the firewall"
+
+// FirewallUnknown reports whether the firewall's tables could not be listed.
+func (h *Host) FirewallUnknown() bool {
+	return slices.ContainsFunc(h.Unknown, func(u Unknown) bool { return u.What == theFirewall })
 }
 
 // Conf returns the number in net/FAMILY/conf/NAME/KEY; false if it is unknown.

@@ -52,7 +52,7 @@ func Read(ctx context.Context, want Wants) *Host {
 		h.Kernel, err = netif.ReadSysctl("kernel/osrelease")
 		return err
 	})
-	h.try("the firewall", func() (err error) {
+	h.try(theFirewall, func() (err error) {
 		h.Firewall, err = firewall.ReadTables()
 		return err
 	})
@@ -76,7 +76,7 @@ func Read(ctx context.Context, want Wants) *Host {
 // the settings of connection tracking, and the routes to the real servers that the function servers returns.
 func ReadClientPorts(ctx context.Context, protocols []string, servers func() []netip.Addr) *Host {
 	h := &Host{}
-	h.try("the firewall", func() (err error) {
+	h.try(theFirewall, func() (err error) {
 		h.Firewall, err = firewall.ReadTables()
 		h.Firewall.Unread = err != nil
 		return err
