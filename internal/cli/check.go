@@ -40,55 +40,31 @@ func newCheck(out output) *cobra.Command {
 	c := &checkCommand{output: out}
 	cmd := &cobra.Command{
 		Use:   "check",
-		Short: "Validate the configuration and show its effect",
-		Long: `Validate the configuration. Without flags, this works on any machine, so a host name
-or an interface that does not fit is only a warning. On a node, use --director, which
-makes these errors, and also tests the firewall. Use --probe to try the health checks.
+		Short: "Check the config for mistakes",
+		Long: `Check the config for mistakes, and show which node will be master and how long a failover
+will take. Errors are listed together, each with its file, line and column.
 
-All errors are listed in one run, with file, line and
-column. The elections of all nodes are simulated: starts, the failure and return of
-each node, handovers and failing trackers. If they end with two masters or none, that
-is an error. Otherwise the output shows which node is master, and how long each
-failover takes.
+You can run it on any host, so a host name or interface that doesn't match is only a
+warning. On a node, add --director to make those errors, and to test the kernel, network and
+firewall too, which takes about three seconds.
 
-On a director, a missing interface is a warning, because haldir run waits for it. With
---director it is an error, as is a kernel that lacks something. A missing pair key is a
-warning. Addresses are also compared with the networks of this host. There are
-warnings about virtual addresses and peers outside these networks, about real servers
-that DR cannot reach, and about those whose replies would bypass NAT. With --director
-the command also listens for three seconds. It proposes a free router_id if an unrelated
-virtual router uses the configured one, and names the command that opens the firewall if
-test packets show that it drops adverts or messages of the other nodes. It warns if
-another host has a virtual address and no master is heard, unless the interval is 3s or
-more. It also warns of a tcp tracker that reaches only docker-proxy.
+If haldir is running with this config, you'll also learn whether a reload would accept it.
+See docs/reference/validation.md for everything that's checked.
 
-On a director, each tracker of a process or a server is tried once, and there is a
-warning if it fails. If a usual server listens there, but no tracker checks it, a
-tracker is proposed.
-
-With --probe every health check runs once, from this host. The output shows which real
-servers would be in the pools now, and why others would not. Trackers that run a program
-are tried as well. A tracker that fails is only a warning.
-
-If haldir is running with this configuration, the command also asks it whether a reload
-would accept the files now.
-
---as conf.d/web.toml checks FILE before it is installed, as if it had replaced that part of
-the configuration. For Ansible, write validate: haldir check --as conf.d/web.toml %s
-
-Exit status 0: the configuration is valid. 1: with --probe, a real server would not be
-in its pool; or the running haldir would refuse the file. 2: the configuration is
-invalid.`,
-		Example: "  haldir check\n" +
-			"  haldir check --director\n" +
-			"  haldir check ./haldir.toml --json\n" +
-			"  haldir check --probe\n" +
-			"  haldir check --as conf.d/web.toml ./web.toml",
+Exit status:
+  0  the config is valid
+  1  the daemon would refuse it, or (with --probe) a real server wouldn't be
+     in its pool
+  2  the config is invalid`,
+		Example: `  haldir check ./haldir.toml  # on any host
+  haldir check --director     # on a node, before you start haldir
+  haldir check --probe        # try the health checks too
+  haldir check --as conf.d/web.toml ./web.toml`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context()) },
 	}
-	cmd.Flags().BoolVar(&c.director, "director", false,
-		"require that this host can be a node now: its interfaces exist and its name is listed")
-	cmd.Flags().StringVar(&c.as, "as", "", "check FILE as this part of the configuration: haldir.toml or conf.d/NAME.toml")
+	cmd.Flags().BoolVar(&c.director, "director", false, "also check that this host is ready to be a node")
+	cmd.Flags().StringVar(&c.as, "as", "",
+		"check FILE as if it were installed as `PART` of the config: haldir.toml or conf.d/NAME.toml")
 	withFlags(cmd, c.addConfig, c.addRunDir, c.addJSON)
 	takeFile := cmd.PreRunE
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
@@ -103,7 +79,7 @@ invalid.`,
 		return err
 	}
 	cmd.Flags().BoolVar(&c.probe, "probe", false,
-		"run every health check once and show which real servers would be in the pools")
+		"run every health check once and show which real servers would be used")
 	return cmd
 }
 

@@ -59,8 +59,9 @@ func TestOperatorCommands(t *testing.T) {
 			args:    "failover",
 			backend: operatorBackend{failover: api.FailoverResult{Done: true, Handovers: []api.Handover{handover}}},
 			want:    exitDone,
-			stdout:  "edge: handed over to lvs2 in 710ms; it stays there until haldir failback, or a restart of haldir here\n",
-			asked:   "{Routers:[] Shutdown:false Force:false}",
+			stdout: "edge: handed over to lvs2 in 710ms; it stays there until you run haldir failback or restart " +
+				"haldir here\n",
+			asked: "{Routers:[] Shutdown:false Force:false}",
 		},
 		{
 			name: "shutdown",

@@ -205,7 +205,7 @@ func TestDrainCommandWaits(t *testing.T) {
 			servers: []api.Server{elsewhere},
 			status:  exitDone,
 			says: "web 192.0.2.11: gets no new clients; " +
-				"this node does not have the address, so there are none to wait for\n",
+				"this node does not hold the VIP, so there are none to wait for\n",
 		},
 		"undrained by one": {
 			servers: []api.Server{realServer(0, 9, going), realServer(1, 9)},

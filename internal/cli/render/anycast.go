@@ -66,7 +66,7 @@ func countBlocks(cfg *config.Config) string {
 
 // describeAnycast describes when a node offers the addresses of a block.
 func describeAnycast(cfg *config.Config, a config.Anycast) string {
-	causes := []string{"in maintenance", "at a stop"}
+	causes := []string{"during maintenance", "when haldir stops"}
 	if !a.KeepIfAllDown {
 		for _, t := range a.Track {
 			causes = append(causes, "if "+t.Name()+" is down")
@@ -80,7 +80,7 @@ func describeAnycast(cfg *config.Config, a config.Anycast) string {
 	when := strings.Join(causes[:last], ", ") + " or " + causes[last]
 	return fmt.Sprintf("anycast %q\n"+
 		"  Each node puts %s on %s, for BIRD or FRR to announce.\n"+
-		"  It withdraws %s, and then still accepts packets for %v.\n",
+		"  It withdraws the VIP %s.\n  After that, it keeps accepting packets for %v.\n",
 		a.Name, addresses, a.Interface, when, a.Linger)
 }
 

@@ -21,7 +21,7 @@ func Server(server api.Server) string {
 	}
 	switch {
 	case !server.Master:
-		text += "; this node does not have the address"
+		text += "; this node does not hold the VIP"
 	case server.Loaded == 0:
 		text += "; not in the kernel"
 	default:
@@ -90,7 +90,7 @@ func aboutOther(o api.Partnership, done, missed string) string {
 // Drained describes the result of a drain.
 func Drained(server api.Server) string {
 	d := server.Draining()
-	how := "gets no new clients; this node does not have the address, so there are none to wait for"
+	how := "gets no new clients; this node does not hold the VIP, so there are none to wait for"
 	took := phrase.Duration(d.Ended.Sub(d.At), phrase.TwoUnits)
 	switch {
 	case d.Left > 0:
@@ -117,7 +117,7 @@ func Returned(server api.Server) string {
 	clients := m.Node + " sends it clients"
 	switch {
 	case !m.Master:
-		clients = "this node does not have the address"
+		clients = "this node does not hold the VIP"
 	case m.Idle:
 		clients = "it gets no new clients, because its weight is 0 on " + m.Node
 	}
