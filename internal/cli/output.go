@@ -57,8 +57,10 @@ func (o *output) printItem(v any, text string) error {
 	return err
 }
 
-// paint returns whether to colour the standard output.
-func (o *output) paint() render.Paint { return render.Paint(colourful(o.stdout)) }
+// paint returns the colors and width of the standard output.
+func (o *output) paint() render.Paint {
+	return render.Paint{Colour: colourful(o.stdout), Width: terminalWidth(o.stdout)}
+}
 
 // isTerminal reports whether w is a terminal that can be redrawn.
 func isTerminal(w io.Writer) bool {

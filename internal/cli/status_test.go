@@ -28,7 +28,7 @@ func TestStatusExitStatus(t *testing.T) {
 			test.change(&status)
 			dir := serve(t, status, api.ReloadResult{})
 			got, stdout, stderr := haldir("status", "--run-dir", dir)
-			const noColour = false
+			var noColour render.Paint
 			overview := render.Overview(status, noColour) + render.Outdated(status.Release, release)
 			if got != test.want || stdout != overview || stderr != "" {
 				t.Errorf("exit status %d, want %d; %q; %q", got, test.want, stdout, stderr)

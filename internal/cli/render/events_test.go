@@ -71,7 +71,7 @@ func TestEventsWrapInTheirColumnUnderTheirDay(t *testing.T) {
 Thursday, 2030-01-03 (ZONE)
 12:00:00.000  stop            web1
 `, "ZONE", eventTime(0).Format("MST"))
-	for _, p := range []Paint{false, true} {
+	for _, p := range []Paint{noColour, inColour} {
 		var table EventTable
 		got := table.Add(events[:1], 60, p) + table.Add(events[1:], 60, p)
 		if uncoloured(got) != want {

@@ -56,7 +56,7 @@ func TestRowOfAFailedServerShowsWhatIsLeft(t *testing.T) {
 	now := time.Now()
 	r := api.RealStatus{Health: api.HealthDown, HealthSince: now, Active: 3, DrainsUntil: now.Add(42 * time.Second)}
 	const want = "3 connections may finish for 42s more"
-	if row := rowOf(r, api.ServiceStatus{}, now, false); !strings.Contains(row.note, want) {
+	if row := rowOf(r, api.ServiceStatus{}, now, noColour); !strings.Contains(row.note, want) {
 		t.Errorf("the note is %q, want %q", row.note, want)
 	}
 }

@@ -170,9 +170,9 @@ func TestOverviewLayouts(t *testing.T) {
 	for name, change := range tests {
 		s := healthyPair(2)
 		change(&s)
-		got := Fit(Overview(s, noColour), 80)
+		got := Fit(Overview(s, Paint{Width: 80}), 80)
 		checkGolden(t, "overview-"+name+".txt", []byte(got))
-		coloured := Fit(Overview(s, inColour), 80)
+		coloured := Fit(Overview(s, Paint{Colour: true, Width: 80}), 80)
 		if stripped := uncoloured(coloured); stripped != got {
 			t.Errorf("%s: colours change the layout:\n%s", name, stripped)
 		}

@@ -18,7 +18,13 @@ func newTable(indent string, heading ...string) *table {
 
 func (t *table) add(cells ...string) { t.rows = append(t.rows, cells) }
 
-// text returns the table without its empty columns. A table without rows is empty.
+// noteHeading is the heading of a last column with free text, which needs no label when it moves below its row.
+const noteHeading = "NOTE"
+
+const columnGap = 2
+
+// text returns the table without its empty columns. A table without rows is empty. Columns that don't fit the terminal
+// move to a second line below each row, with their headings as labels.
 func (t *table) text(p Paint) string {
 	if len(t.rows) == 0 {
 		return ""
@@ -31,25 +37,65 @@ func (t *table) text(p Paint) string {
 			}
 		}
 	}
+	fitting := t.fittingColumns(widths, p.Width)
 
-	const gap = 2 // between columns
 	var b strings.Builder
-	rows := append([][]string{t.heading}, t.rows...)
-	for n, row := range rows {
-		line := ""
-		for i, cell := range row {
-			if widths[i] > 0 {
-				padding := widths[i] - widthOf(cell) + gap
-				line += cell + strings.Repeat(" ", padding)
-			}
+	heading := aligned(t.heading, widths[:fitting])
+	b.WriteString(t.indent + p.faint(heading) + "\n")
+	for _, row := range t.rows {
+		b.WriteString(t.indent + aligned(row, widths[:fitting]) + "\n")
+		if rest := t.labeled(row, fitting); rest != "" {
+			indent := hangingIndent(t.indent+heading, p.Width)
+			b.WriteString(wrap(strings.Repeat(" ", indent)+rest, p.Width, indent) + "\n")
 		}
-		line = strings.TrimRight(line, " ")
-		if n == 0 {
-			line = p.faint(line)
-		}
-		b.WriteString(t.indent + line + "\n")
 	}
 	return b.String()
+}
+
+// fittingColumns returns how many columns fit a terminal, but at least one that has content. A note counts as fitting
+// if there's enough room to wrap it within its column.
+func (t *table) fittingColumns(widths []int, terminal int) int {
+	start := len(t.indent)
+	for i, width := range widths {
+		if width == 0 {
+			continue
+		}
+		if t.heading[i] == noteHeading {
+			width = min(width, narrowestColumn)
+		}
+		if terminal > 0 && start > len(t.indent) && start+width > terminal {
+			return i
+		}
+		start += width + columnGap
+	}
+	return len(widths)
+}
+
+// aligned returns the cells for which there are widths, each padded to its width.
+func aligned(row []string, widths []int) string {
+	line := ""
+	for i, width := range widths {
+		if width > 0 {
+			cell := elementAt(row, i)
+			line += cell + strings.Repeat(" ", width-widthOf(cell)+columnGap)
+		}
+	}
+	return strings.TrimRight(line, " ")
+}
+
+// labeled returns the cells of a row from one column on, as in "priority 150, for 3s".
+func (t *table) labeled(row []string, from int) string {
+	var cells []string
+	for i := from; i < len(row); i++ {
+		switch {
+		case row[i] == "" || row[i] == "-":
+		case t.heading[i] == noteHeading:
+			cells = append(cells, row[i])
+		default:
+			cells = append(cells, strings.ToLower(t.heading[i])+" "+row[i])
+		}
+	}
+	return strings.Join(cells, ", ")
 }
 
 // sections joins the texts that are not empty, with an empty line between them.

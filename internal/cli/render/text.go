@@ -14,11 +14,15 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
-// Paint adds colours to text. The value false leaves text plain.
-type Paint bool
+// Paint adapts text to a terminal. The zero value leaves it plain, as for a pipe.
+type Paint struct {
+	Colour bool
+	// Width is the number of columns that a table has to fit in, or 0 for no limit.
+	Width int
+}
 
 // noColour leaves text plain.
-const noColour Paint = false
+var noColour Paint
 
 // The ANSI codes of colours and styles.
 const (
@@ -31,7 +35,7 @@ const (
 
 // with returns the text in the style of an ANSI code, if colours are on.
 func (p Paint) with(code, text string) string {
-	if !p || text == "" {
+	if !p.Colour || text == "" {
 		return text
 	}
 	return "\x1b[" + code + "m" + text + "\x1b[0m"
