@@ -68,6 +68,11 @@ func TestAnOutageClaimsOnlyALengthThatWeKnow(t *testing.T) {
 	longAgo, untimed := outage, recovery
 	longAgo.At = noon.Add(-30 * time.Hour)
 	untimed.Detail = ""
+	rounded := recovery
+	rounded.Detail = "Before: " + pairverdict.Change{
+		Since:    noon,
+		Previous: pairverdict.Period{State: down, Since: noon.Add(-119 * time.Second)},
+	}.Before() + "."
 	start := journal.Event{Kind: journal.KindStart, At: noon, To: NodeStarted}
 	upgrade := journal.Event{Kind: journal.KindStart, At: noon}
 	takeover := journal.Event{Kind: journal.KindTakeover, At: noon, Reason: "took over from lvs2 after a failure: x"}
@@ -83,6 +88,7 @@ func TestAnOutageClaimsOnlyALengthThatWeKnow(t *testing.T) {
 		want   string
 	}{
 		"over":               {events{outage, recovery}, lasted},
+		"rounded down":       {events{outage, rounded}, "an outage that lasted at least 1 min" + quote},
 		"no end yet":         {events{outage}, "an outage began" + quote},
 		"longer than a day":  {events{longAgo, recovery}, lasted},
 		"a partial recovery": {events{outage, verdict(down, api.PairNotRedundant), verdict(api.PairNotRedundant, ok)}, lasted},
