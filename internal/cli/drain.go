@@ -32,8 +32,8 @@ remove it. The drain carries on if you press Ctrl-C, and the server stays out ac
 restarts and reloads until you run haldir undrain.` +
 			machineHelp + quorumHelp + pairKeyHelp + `
 
-Persistent clients are sent elsewhere too, unless you let their sessions finish. See
-docs/reference/pair.md#draining-a-real-server for details.
+Persistent clients are sent elsewhere too, unless you've set
+expire_quiescent_template = false. See docs/reference/pair.md#draining-a-real-server for details.
 
 Exit status:
   0  the server was removed or, with --no-wait, is draining

@@ -91,5 +91,5 @@ func explainNotRunning(err error) error {
 		return err
 	}
 	return fmt.Errorf("%w%s", err,
-		phrase.Remedy("run systemctl start haldir; if it won't start, run haldir check"))
+		phrase.Remedy("start it, for example with systemctl start haldir; if it won't start, run haldir check"))
 }

@@ -52,7 +52,8 @@ func TestEveryCommandSaysHowToStartAMissingDaemon(t *testing.T) {
 		"status --real 192.0.2.11", "events --state-dir " + dir, "events --follow", "failover", "upgrade",
 		"drain 192.0.2.11", "drain web 192.0.2.11", "undrain web 192.0.2.11 --wait", "connections --service web",
 	}
-	want := "cannot connect to " + dir + "/haldir.sock: haldir is not running here (remedy: run systemctl start haldir"
+	want := "cannot connect to " + dir + "/haldir.sock: haldir is not running here " +
+		"(remedy: start it, for example with systemctl start haldir"
 	for _, line := range lines {
 		got, _, stderr := haldir(append(strings.Fields(line), "--run-dir", dir)...)
 		if got != exitProblem || !strings.Contains(stderr, want) {

@@ -156,12 +156,13 @@ func (l *loader) decodeTrackScript(t *table, b *trackBlock) {
 	if process := searchedProcess(b.command); process != "" {
 		prob := problem{
 			message:    "unless this runs as root, it may not find the process",
-			legal:      "a tracker without a script",
+			legal:      "a process tracker, which needs no script",
 			suggestion: "process = " + strconv.Quote(process),
 		}
 		if filepath.IsAbs(b.command[0]) {
 			t.found.warn(t.atKey("script"), prob)
 		} else {
+			prob.message = "not an absolute path; also, " + prob.message
 			t.found.add(t.atKey("script"), prob)
 		}
 	} else if hasProgram && !filepath.IsAbs(b.command[0]) {
