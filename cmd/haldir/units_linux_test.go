@@ -123,7 +123,7 @@ units = ["held.service"]
 		return strings.HasSuffix(string(text), starts1+"\n")
 	})
 	status := first.haldir("status")
-	if !strings.Contains(status, "held.service  lvs1  active") {
+	if !strings.Contains(status, "held.service      lvs1  active") {
 		t.Errorf("the status does not show the unit:\n%s", status)
 	}
 
