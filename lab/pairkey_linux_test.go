@@ -101,7 +101,7 @@ func TestOneKeyForThePair(t *testing.T) {
 	})
 
 	second := k.newKey(old)
-	third := k.newKey()
+	third := k.newKey(second) // with the same number, awaitKey would return before the nodes have read it
 	steps := []struct{ what, keys, signs string }{
 		{what: "a second key is added", keys: old + second, signs: old},
 		{what: "the first key is removed", keys: second, signs: second},
