@@ -160,7 +160,7 @@ func (o outcome) row() report.Scene {
 		Story:     o.story,
 		Status:    o.status,
 		Lost:      fmt.Sprintf("%d of %d", o.requests.Failed(), o.requests.Sent),
-		Outage:    o.outage(),
+		Within:    o.outage(),
 		Partial:   o.partial(),
 		Broken:    fmt.Sprintf("%d of %d", o.broken(), o.downloads.Opened),
 		Requests:  o.judgeRequests(),
@@ -191,7 +191,7 @@ func DemoTable(parts ...report.Report) string {
 	rows := [][]string{{"step", "lost requests", "outage", "broken downloads", "losses"}}
 	for _, part := range parts {
 		for _, s := range part.Demo.Scenes {
-			rows = append(rows, []string{s.Title, s.Lost, s.Outage, s.Broken, s.Loss().String()})
+			rows = append(rows, []string{s.Title, s.Lost, s.Within, s.Broken, s.Loss().String()})
 		}
 	}
 	lines := slices.Collect(strings.Lines(table(rows)))

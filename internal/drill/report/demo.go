@@ -28,7 +28,7 @@ type Scene struct {
 	Story  string // continues the title
 	Status string // the first line of haldir status afterwards
 	Lost   string // requests
-	Outage string // the time in which they were lost
+	Within string // the outage in which they were lost
 	Broken string // downloads
 	// Partial is set if some requests were still answered during the outage.
 	Partial bool
