@@ -36,7 +36,7 @@ func newRealserver(out output) *cobra.Command {
 the nodes, and prepares the host for every service that lists one of its addresses as a real
 server or sorry server.
 
-What it changes depends on the service's forwarding mode:
+The changes depend on the service's forwarding mode:
   dr    adds the VIP to lo and hides it from ARP, or redirects its packets
   tun   creates a tunnel device and adds the VIP to it
   nat   ignores ICMP redirects, and checks that replies go via the director
