@@ -91,18 +91,18 @@ func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 	end = lan.runHAProxy("lvs1", onlyOwnAddress)
 	lan.awaitHolder("lvs2", "lvs1")
 	awaitStatus("Not redundant: lvs2 serves, " +
-		"but tcp 127.0.0.1:80 is down on lvs1. " +
+		"but haproxy is down on lvs1. " +
 		"Remedy: start or fix the service for port 80 on lvs1")
 
 	kill()
 	awaitStatus("Not served: lvs2 holds 192.0.2.100, " +
-		"but tcp 127.0.0.1:80 is down there. " +
+		"but haproxy is down there. " +
 		"Remedy: start or fix the service for port 80 on lvs2")
 	if !lan.holdsAlone("lvs2", "lvs1") {
 		t.Error("the address did not stay on lvs2")
 	}
 	lan.startHAProxy("lvs2")
-	awaitStatus("Not redundant: lvs2 serves, but tcp 127.0.0.1:80 is down on lvs1.")
+	awaitStatus("Not redundant: lvs2 serves, but haproxy is down on lvs1.")
 	end()
 	lan.startHAProxy("lvs1")
 	awaitStatus("OK: lvs2 serves, lvs1 can take over.") // during preempt_delay

@@ -1,6 +1,7 @@
 package examples
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
@@ -70,7 +71,14 @@ func TestREADMEMakesAPair(t *testing.T) {
 		const proxy = "frontend web\n mode http\n bind *:80\n http-request return status 200\n"
 		h.Write("/etc/haproxy/haproxy.cfg", proxy, 0o644)
 		h.run("systemctl start haproxy")
-		h.Write(testsite.ConfigPath, config, 0o644)
+	}
+	web1.await("ss -Hltn sport = :80", "LISTEN") // so that haldir init finds the proxy
+	web1.run(testenv.Commands(t, "README.md", "haldir init"))
+	if written := web1.run("cat " + testsite.ConfigPath); strings.TrimSpace(written) != strings.TrimSpace(config) {
+		t.Fatalf("haldir init wrote\n%s\nbut the README shows\n%s", written, config)
+	}
+	web1.paste("scp -p /etc/haldir/haldir.toml /etc/haldir/pair.key web2:/etc/haldir/")
+	for _, h := range []host{web1, web2} {
 		h.run(check)
 		h.Start("haldir run")
 	}
@@ -87,7 +95,27 @@ func TestREADMEMakesAPair(t *testing.T) {
 	web2.await(status, "OK: web1 serves, web2 can take over.")
 	web2.run("nft delete table inet filter")
 
-	web1.run("printf %s " + quoted(strings.Replace(config, `"100ms"`, "100", 1)) + " >new.toml")
-	s.play(testenv.Commands(t, "README.md", "haldir check new.toml"))
 	s.play(testenv.Commands(t, "README.md", "systemctl stop haproxy"))
+}
+
+func TestREADMEImportsKeepalived(t *testing.T) {
+	h := newSite(t).host("web1").plug("eth0", "lan", "192.0.2.1/24")
+	const instance = `vrrp_instance VI_1 {
+ interface eth0
+ virtual_router_id 51
+ priority %d
+ virtual_ipaddress {
+  192.0.2.100/24
+ }
+}
+`
+	h.Write("/run/web1/keepalived.conf", fmt.Sprintf(instance, 150), 0o644)
+	h.Write("/run/web2/keepalived.conf", fmt.Sprintf(instance, 100), 0o644)
+	config := h.run("cd /run\n" + testenv.Commands(t, "README.md", "haldir import") + "grep -v '^#' haldir.toml")
+	if !strings.Contains(config, "web1 = 150, web2 = 100") {
+		t.Errorf("the config lacks the priorities:\n%s", config)
+	}
+	if regexp.MustCompile(`(?m)^linger\b`).MatchString(config) {
+		t.Errorf("the README says that an imported config doesn't set linger:\n%s", config)
+	}
 }

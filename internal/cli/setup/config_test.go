@@ -13,9 +13,15 @@ import (
 var productionOnly = regexp.MustCompile(`(?m)^hmac .*\n|^\[api\].*\n(.+\n)*|^\[\[service\]\].*\n.*"http3".*\n(.+\n)*`)
 
 func TestConfigsAreThoseOfTheManual(t *testing.T) {
+	// The README shows the config word for word, as it's written on a host that runs HAProxy.
+	arguments := strings.TrimPrefix(testenv.Commands(t, "README.md", "haldir init"), "haldir init ")
+	quickStart := choose(t, arguments, testHost(haproxy)).Config()
+	if !strings.Contains(testenv.Page(t, "README.md"), "```toml\n"+quickStart+"```\n") {
+		t.Errorf("the README doesn't show the config that haldir init writes:\n%s", quickStart)
+	}
+
 	const web = "192.0.2.100 web2 --port 80 --port 443 --http /health "
 	tests := []struct{ page, containing, line string }{
-		{"README.md", "[[vrrp]]", "192.0.2.100 web2 --port 80"},
 		{"docs/production-lvs.md", `forward = "dr"`, web + "--real 192.0.2.11 --real 192.0.2.12"},
 		{"docs/production-lvs.md", `forward = "nat"`,
 			web + "--real 10.1.0.11 --real 10.1.0.12 --forward nat --gateway 10.1.0.1"},

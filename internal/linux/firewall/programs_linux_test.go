@@ -132,11 +132,7 @@ func (s site) printed(page, containing, program string) (script string) {
 // checkPrintedCommands checks that the commands in the documents open the firewall. The script reset closes it.
 func (s site) checkPrintedCommands(program, reset string) {
 	s.run(reset)
-	readme := s.printed("README.md", "--add-protocol=vrrp", program)
-	s.checkOpens(readme, directors)
-	if page := s.printed("docs/vrrp.md", "--add-protocol", program); page != readme {
-		s.Errorf("docs/vrrp.md has\n%sbut the README\n%s", page, readme)
-	}
+	s.checkOpens(s.printed("docs/vrrp.md", "--add-protocol", program), directors)
 	s.run(reset)
 	production := map[string]string{
 		"firewall-cmd": testenv.Commands(s, "docs/production.md", "--add-protocol=vrrp"),
