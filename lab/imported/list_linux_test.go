@@ -31,7 +31,7 @@ type allowance struct {
 
 // The differences to which the test refers elsewhere.
 const (
-	timesOfChecks = "unusual times of checks"
+	timesOfChecks = "unusual check timers"
 	removedServer = "a reload removes a server"
 	sorryOfPool   = "the sorry server of a pool"
 	lostQuorum    = "a lost quorum"
@@ -72,7 +72,7 @@ func hideAddedServer(s *ipvsctl.Service) {
 
 var allowances = []allowance{
 	{name: "several methods", note: "but a service has only one", hide: hideMethods},
-	{name: "the director at another port", note: `became "local", the director`, hide: hidePorts},
+	{name: "the director on another port", note: `became "local", the director`, hide: hidePorts},
 	{name: "a real server as the sorry server", note: "it is also a real server", hide: hideServers},
 	{name: "a repeated virtual server", note: "its virtual_server repeats", hide: hideServers},
 	{name: "wrong thresholds", note: "lthreshold above", hide: hideServers},
@@ -81,12 +81,12 @@ var allowances = []allowance{
 			hideService(s)
 		}
 	}},
-	{name: "leftovers of the sample", note: "is from the sample file", hide: hideService},
+	{name: "leftovers from the sample config", note: "is from the sample file", hide: hideService},
 	{name: unheldAddress, note: "belongs to no vrrp_instance"},
 	{name: "a mask without leading bits", note: "a mask needs 1 to 32", hide: hideMask},
-	{name: "the mask of a group", note: "ignores the mask for a group", hide: hideMask},
+	{name: "a persistence mask on a group", note: "ignores the mask for a group", hide: hideMask},
 	{name: "large weights", note: "were divided by", hide: hideWeights},
-	{name: "hysteresis at the start", note: "does not count at the start", hide: hideServers, onlyAtStart: true},
+	{name: "hysteresis at startup", note: "does not count at the start", hide: hideServers, onlyAtStart: true},
 	{name: "too much hysteresis", note: "never reaches the quorum", hide: hideServers},
 	{name: timesOfChecks, note: "became "},
 	{name: someInhibited, note: "applies to a whole service"},
