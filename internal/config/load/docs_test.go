@@ -172,6 +172,92 @@ func TestComingFromKeepalived(t *testing.T) {
 	}
 }
 
+// withoutSettings removes the settings that a piece of a page names in backticks. The config must have each of them.
+func withoutSettings(t *testing.T, file, instruction string) string {
+	t.Helper()
+	names := captures(regexp.MustCompile("`([a-z_]+)`"), instruction)
+	if len(names) == 0 {
+		t.Fatalf("%q names no setting", instruction)
+	}
+	for _, name := range names {
+		line := regexp.MustCompile(`(?m)^` + name + ` *=.*\n`)
+		if !line.MatchString(file) {
+			t.Fatalf("the page says to remove %s, but the config doesn't have it:\n%s", name, file)
+		}
+		file = line.ReplaceAllString(file, "")
+	}
+	return file
+}
+
+// removals returns each instruction of the form "remove `a` and `b`" in a text.
+func removals(text string) []string {
+	return regexp.MustCompile("remove `[a-z_]+` and `[a-z_]+`").FindAllString(text, -1)
+}
+
+// TestSettingsAfterAnImport applies the two rounds of changes in docs/keepalived.md to its imported config.
+func TestSettingsAfterAnImport(t *testing.T) {
+	page := testenv.Page(t, "docs/keepalived.md")
+	_, section, _ := strings.Cut(page, "\n## Settings to add afterward\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	additions, remove := captures(anyExample, section), removals(section)
+	if len(additions) != 2 || len(remove) != 1 {
+		t.Fatalf("found %d examples and %d removals, want 2 and 1", len(additions), len(remove))
+	}
+	imported := captures(anyExample, page)[0]
+
+	file := withoutSettings(t, imported, regexp.MustCompile("replace the `\\w+` line").FindString(section)) + additions[0]
+	c := loadText(t, file, testHost())
+	if v := c.VRRP[0]; v.Linger == 0 || v.PreemptDelay == 0 || !c.KeepsIfAllDown(v) || !c.KnowsServers(v) {
+		t.Errorf("a setting from the quick start is missing in:\n%s", file)
+	}
+
+	file = withoutSettings(t, file, remove[0]) + additions[1]
+	c = loadText(t, file, testHost())
+	if c.VRRP[0].MaxPause == 0 || len(c.Warnings) > 0 {
+		t.Errorf("max_pause is %v, with the warnings %q", c.VRRP[0].MaxPause, c.Warnings)
+	}
+}
+
+// TestUnitsOnTopOfTheQuickStart applies the instructions in docs/units.md to the README's config. The config must be
+// valid after each of them, because only the first applies to every reader.
+func TestUnitsOnTopOfTheQuickStart(t *testing.T) {
+	page := testenv.Page(t, "docs/units.md")
+	on := testHost()
+	on.Node = "web1"
+	file := captures(anyExample, testenv.Page(t, "README.md"))[0] + captures(anyExample, page)[0]
+	expectValid := func() {
+		t.Helper()
+		if c := loadText(t, file, on); len(c.VRRP[0].Units) == 0 || len(c.Warnings) > 0 {
+			t.Errorf("units %q, warnings %q in:\n%s", c.VRRP[0].Units, c.Warnings, file)
+		}
+	}
+	for _, instruction := range removals(page) {
+		file = withoutSettings(t, file, instruction)
+		expectValid()
+	}
+	forWireGuard := regexp.MustCompile("replace (`\\w+`) with `(.+?)`").FindStringSubmatch(page)
+	if forWireGuard == nil {
+		t.Fatal("the page doesn't say which setting to replace for WireGuard")
+	}
+	file = withoutSettings(t, file, forWireGuard[1]) + forWireGuard[2] + "\n"
+	expectValid()
+}
+
+// TestComingFromPacemaker loads the example in that section of docs/scripts.md.
+func TestComingFromPacemaker(t *testing.T) {
+	_, section, _ := strings.Cut(testenv.Page(t, "docs/scripts.md"), "\n## Coming from Pacemaker\n")
+	examples := captures(anyExample, section)
+	if len(examples) != 1 {
+		t.Fatalf("found %d examples, want 1", len(examples))
+	}
+	on := testHost()
+	on.Node = "mail1"
+	c := loadText(t, examples[0], on)
+	if v := c.VRRP[0]; len(v.Routes) != 1 || len(v.Units) != 1 || len(c.Warnings) > 0 {
+		t.Errorf("routes %v, units %q, warnings %q", v.Routes, v.Units, c.Warnings)
+	}
+}
+
 const insideRouter = `[[vrrp]]
 name = "inside"
 interface = "eth10"
