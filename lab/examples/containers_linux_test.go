@@ -85,6 +85,11 @@ func (p *containerPair) sentence(beginning string) string {
 	return strings.TrimSpace(testenv.InSentence(p, "docs/install.md", beginning))
 }
 
+// inReference returns the command or setting in a sentence of the reference, which lists a container's privileges.
+func (p *containerPair) inReference(beginning string) string {
+	return strings.TrimSpace(testenv.InSentence(p, "docs/reference/host.md", beginning))
+}
+
 // followRecipe starts the pair with Compose, and takes it through all that the page describes.
 func (p *containerPair) followRecipe(withPodman ...host) {
 	p.onBoth(makeProxyImage)
@@ -218,12 +223,12 @@ func (p *containerPair) awaitAnswerOf(name string) {
 	p.client.await("curl --silent --show-error --max-time 3 http://192.0.2.100/", name)
 }
 
-// startService starts a director for DR in both ways of the page: privileged, and with its parameters set on the host.
+// startService starts a DR director in both documented ways: privileged, and with its parameters set on the host.
 func (p *containerPair) startService() {
 	const loaded = "grep -o TCP /proc/net/ip_vs"
 	p.web2.run("docker stop haldir")
-	p.web1.run("sed 's/lvs1/web1/' dr-pair.toml >/etc/haldir/haldir.toml; " + p.sentence("modprobe ip_vs"))
-	p.web1.shell.Write("/root/rights.yaml", "services: {haldir: {"+p.sentence("privileged:")+"}}", 0o644)
+	p.web1.run("sed 's/lvs1/web1/' dr-pair.toml >/etc/haldir/haldir.toml; " + p.inReference("modprobe ip_vs"))
+	p.web1.shell.Write("/root/rights.yaml", "services: {haldir: {"+p.inReference("privileged:")+"}}", 0o644)
 	p.web1.run("docker-compose -f compose.yaml -f rights.yaml up -d")
 	p.web1.await(loaded, "TCP")
 
