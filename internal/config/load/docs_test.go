@@ -180,11 +180,12 @@ func withoutSettings(t *testing.T, file, instruction string) string {
 		t.Fatalf("%q names no setting", instruction)
 	}
 	for _, name := range names {
-		line := regexp.MustCompile(`(?m)^` + name + ` *=.*\n`)
-		if !line.MatchString(file) {
+		const value = ` *=.*\n(?:[ \]].*\n)*` // including the remaining lines of a list
+		setting := regexp.MustCompile(`(?m)^` + name + value)
+		if !setting.MatchString(file) {
 			t.Fatalf("the page says to remove %s, but the config doesn't have it:\n%s", name, file)
 		}
-		file = line.ReplaceAllString(file, "")
+		file = setting.ReplaceAllString(file, "")
 	}
 	return file
 }
