@@ -3,6 +3,7 @@ package acceptance
 import (
 	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,7 +45,8 @@ func (r row) read(tb testing.TB) recipe {
 	}
 	parsed, err := load.Texts([]config.Text{{Name: testsite.ConfigPath, Text: text}}, load.Options{Node: "client"})
 	testenv.Must(tb, err)
-	keyed := strings.Contains(testenv.Page(tb, r.page), "haldir pair key >")
+	makesKey := func(b testenv.Block) bool { return strings.Contains(b.Text, "haldir pair key >") }
+	keyed := slices.ContainsFunc(r.blocks(tb), makesKey)
 	return recipe{row: r, text: text, config: parsed, keyed: keyed, slowed: text != printed}
 }
 

@@ -50,7 +50,7 @@ func (r row) blocks(tb testing.TB) []testenv.Block {
 		otherVariant := r.variant != "" && !b.IsFor(r.variant)
 		return otherVariant || (b.IsForIPv6() && !r.dualStack)
 	}
-	return slices.DeleteFunc(testenv.Blocks(tb, r.page), forOthers)
+	return slices.DeleteFunc(testenv.Steps(tb, r.page), forOthers)
 }
 
 // tomlBlock returns the first block of TOML that contains a text.

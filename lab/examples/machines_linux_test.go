@@ -195,21 +195,22 @@ func (p *production) copyPackage(version, machines string) string {
 	return name
 }
 
-// follow does all that the page says, and the work of an administrator. Lasting connections must survive the reboots.
+// follow does everything the page says, including the steps it borrows from the proxy guide, and adds routine
+// administration. Long-lived connections must survive the reboots.
 func (p *production) follow(page string) {
-	p.onEach("web1,web2,rs1,rs2", testenv.Commands(p, "docs/production-lvs.md", "apt install"))
-	p.onEach("web1,web2", testenv.Commands(p, "docs/production-lvs.md", "cp -rs"))
+	p.onEach("web1,web2,rs1,rs2", testenv.Commands(p, "docs/production.md", "apt install"))
+	p.onEach("web1,web2", testenv.Commands(p, "docs/production.md", "cp -rs"))
 	rules := []string{
-		testenv.Commands(p, "docs/production-lvs.md", "--add-protocol=vrrp"),
+		testenv.Commands(p, "docs/production.md", "--add-protocol=vrrp"),
 		testenv.Commands(p, "docs/production-lvs.md", "--add-port=8848/udp"),
 		testenv.Commands(p, "docs/production-lvs.md", "--new-policy"),
-		testenv.Commands(p, "docs/production-lvs.md", "proto vrrp"),
+		testenv.Commands(p, "docs/production.md", "proto vrrp"),
 		testenv.Commands(p, "docs/production-lvs.md", "192.0.2.2 to any port 8848"),
 		testenv.Commands(p, "docs/production-lvs.md", "ufw route"),
 	}
-	client := testenv.Commands(p, "docs/production-lvs.md", "while sleep")
-	for _, b := range testenv.Blocks(p, page) {
-		b.Text = withSingleAddress(slowed(b.Text))
+	client := testenv.Commands(p, "docs/production.md", "while sleep")
+	for _, b := range testenv.Steps(p, page) {
+		b.Text = withOrWithoutClients(withSingleAddress(slowed(b.Text)))
 		switch {
 		case !b.IsFor(p.variant), b.IsForIPv6():
 		case slices.Contains(rules, b.Text) && strings.HasPrefix(b.Text, p.system.firewall):
@@ -245,6 +246,12 @@ func withSingleAddress(file string) string {
 	return strings.Replace(file, `["192.0.2.100/24"]`, `["192.0.2.100/32"]`, 1)
 }
 
+// withOrWithoutClients relaxes the verdicts of the proxy guide, because an LVS master only "serves" once it has seen
+// clients.
+func withOrWithoutClients(block string) string {
+	return strings.ReplaceAll(block, " serves, ", " …, ")
+}
+
 func checkInterval() time.Duration { return 2 * *intervalFlag }
 
 // planned does work that must cost no client anything, and has not until now.
@@ -263,7 +270,7 @@ func (p *production) unplanned(work func()) {
 	p.client.Kill()
 	work()
 	p.monitor.expect("curl -fsS -m 5 http://192.0.2.100/health", nil)
-	p.client = p.monitor.Start("bash -c " + quoted(testenv.Commands(p, "docs/production-lvs.md", "while sleep")))
+	p.client = p.monitor.Start("bash -c " + quoted(testenv.Commands(p, "docs/production.md", "while sleep")))
 }
 
 func (p *production) awaitHealth() {
@@ -301,7 +308,7 @@ func (p *production) upgrade() {
 // changes. That can fail while QEMU first translates the program, and the package then advises haldir upgrade.
 func (h host) installUpgrade() string {
 	const retries = 2
-	out := h.run(testenv.Commands(h.site, "docs/production-lvs.md", "apt install"))
+	out := h.run(testenv.Commands(h.site, "docs/production.md", "apt install"))
 	for range retries {
 		if !strings.Contains(out, "the new speaker was not ready within") {
 			break

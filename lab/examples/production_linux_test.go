@@ -1,6 +1,7 @@
 package examples
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -33,11 +34,23 @@ func TestExampleForProductionIsTheFileOfThePage(t *testing.T) {
 	}
 }
 
-// Only make test-machines runs this client, and takes it from the other page.
-func TestProductionPagesHaveTheSameClient(t *testing.T) {
-	proxies := testenv.Commands(t, "docs/production.md", "while sleep")
-	if lvs := testenv.Commands(t, "docs/production-lvs.md", "while sleep"); proxies != lvs {
-		t.Errorf("the client for proxies is\n%sbut for DR and NAT\n%s", proxies, lvs)
+// Only make test-machines follows the LVS guide, so check here that it borrows every step that isn't about the proxy.
+func TestLVSGuideBorrowsTheSharedSteps(t *testing.T) {
+	proxyOnly := []string{"## 3. Configure the proxy and haldir", "## 7. Restart the proxy", "## IPv6"}
+	steps := testenv.Steps(t, "docs/production-lvs.md")
+	previous := -1
+	for _, b := range testenv.Blocks(t, "docs/production.md") {
+		i := slices.Index(steps, b)
+		switch {
+		case slices.Contains(proxyOnly, b.Section):
+			if i >= 0 {
+				t.Errorf("the LVS guide borrows %q, which is only for proxies", b.Section)
+			}
+		case i <= previous:
+			t.Errorf("the LVS guide skips %q or has it out of order", b.Section)
+		default:
+			previous = i
+		}
 	}
 }
 
