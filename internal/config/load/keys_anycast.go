@@ -15,7 +15,7 @@ var anycastKeys = newSection("[[anycast]]",
 		traits: mandatory,
 		sample: `"routed"`,
 		ptr:    ptrOf(func(a *config.Anycast) *string { return &a.Name }),
-		help:   "The name in the status. No [[vrrp]] block may have it.",
+		help:   "Identifies this block in the status. It can't be the name of a [[vrrp]] block.",
 	},
 	key{
 		name:   "addresses",
@@ -23,8 +23,9 @@ var anycastKeys = newSection("[[anycast]]",
 		traits: mandatory,
 		sample: `["203.0.113.10", "2001:db8:a::10"]`,
 		value:  valueOf(func(a *config.Anycast) any { return sortedText(a.Addresses, netip.Addr.Compare) }),
-		help: "Addresses that every healthy node has at the same time, " +
-			"for BIRD or FRR to announce (docs/anycast.md). Their services are stateless by default.",
+		form:   "a list of IP addresses without a prefix length",
+		help: "The VIPs that all healthy nodes hold at the same time, for BIRD or FRR to announce (see " +
+			"docs/anycast.md). Services that listen on them default to stateless = true.",
 	},
 	key{
 		name:   "interface",
@@ -32,8 +33,9 @@ var anycastKeys = newSection("[[anycast]]",
 		preset: strconv.Quote(config.AnycastDummy),
 		sample: `"eth1"`,
 		ptr:    ptrOf(func(a *config.Anycast) *string { return &a.Interface }),
-		help: "The interface whose addresses the routing daemon announces. haldir creates the default as a dummy. " +
-			"Any other one has to exist, and cannot be lo.",
+		help: "The interface that haldir puts the VIPs on, and whose addresses your routing daemon announces. " +
+			"Haldir creates the default one as a dummy interface. If you name another, it must already exist and " +
+			"can't be `lo`.",
 	},
 	key{
 		name:   "track",
@@ -43,8 +45,9 @@ var anycastKeys = newSection("[[anycast]]",
 		sample: `[{ process = "bird" }]`,
 		value:  valueOf(func(a *config.Anycast) any { return canonicalTrack(a.Track) }),
 		parts:  valueOf(func(a *config.Anycast) any { return a.Track }),
-		help: "Trackers as for a virtual router, but without weight, number and leader. " +
-			"The node offers the addresses only while all are up.",
+		help: "The conditions this node must meet to offer the VIPs. If any tracker is down, the node withdraws " +
+			"them. These are the same trackers as in [[vrrp]], except that you can't use `weight`, `number` or " +
+			"`leader`.",
 	},
 	key{
 		name:   "linger",
@@ -52,8 +55,8 @@ var anycastKeys = newSection("[[anycast]]",
 		preset: `"5s"`,
 		sample: `"10s"`,
 		ptr:    ptrOf(func(a *config.Anycast) *time.Duration { return &a.Linger }),
-		help: "How long the node still answers and forwards after it has withdrawn the addresses. " +
-			"The routers have to follow in this time.",
+		help: "How long the node keeps answering and forwarding traffic after it withdraws the VIPs. Make it long " +
+			"enough for your routers to switch to the other nodes.",
 	},
 	key{
 		name:   "keep_if_all_down",
@@ -62,9 +65,9 @@ var anycastKeys = newSection("[[anycast]]",
 		sample: "true",
 		traits: omitEmpty,
 		ptr:    ptrOf(func(a *config.Anycast) *bool { return &a.KeepIfAllDown }),
-		help: "Whether the node offers the addresses even while trackers or all real servers are down. " +
-			"It cannot know the state of other nodes, " +
-			"so use this only on a node whose route is the last resort of the routers.",
+		help: "Keeps offering the VIPs even when a tracker or all the real servers are down. An anycast node can't " +
+			"tell whether the other nodes are healthy, so only turn this on for a node that your routers use as a " +
+			"last resort.",
 	},
 	key{
 		name:   "notify",

@@ -19,8 +19,9 @@ var nodeKeys = newSection("[node]",
 		kind:   name(),
 		sample: `"lvs1"`,
 		ptr:    ptrOf(func(c *config.Config) *string { return &c.Node }),
-		help: "The name of this node in priorities. `haldir run --node NAME` overrides it. " +
-			"Do not set it in a file that both nodes share. Default: the host name up to its first dot.",
+		help: "The name that this node looks for in `priority` tables. Don't set it in a config that both nodes " +
+			"share, or they'll both use the same name. `haldir run --node NAME` overrides it. Default: the hostname " +
+			"up to the first dot.",
 	},
 )
 
@@ -31,8 +32,9 @@ var marksKeys = newSection("[checks]",
 		preset: "0x48410000",
 		sample: "0x20000000",
 		ptr:    ptrOf(func(c *config.Config) *uint32 { return &c.MarkBase }),
-		help: `The first of 65536 firewall marks for checks with via = "vip". IPVS has a service for each mark ` +
-			`in use. Nothing else on this host may use them. The nodes may have different ones.`,
+		help: `The start of the range of 65536 firewall marks reserved for health checks with via = "vip". Each ` +
+			"mark in use shows up as an IPVS service. Change this if anything else on the host uses marks in that " +
+			"range. It doesn't have to match between nodes.",
 	},
 )
 
@@ -55,10 +57,10 @@ var ipvsKeys = newSection("[ipvs]",
 		traits: omitEmpty | omitPreset | addedLater,
 		preset: "true",
 		value:  valueOf(func(c *config.Config) any { return strconv.FormatBool(!c.KeepQuiescentTemplates) }),
-		help: "Whether a persistent client leaves a real server of weight 0 with its next connection. " +
-			"Set it to false to let sticky sessions finish on that server while new clients go elsewhere. " +
-			"It applies to every service with `persistence`, whatever set the weight to 0: " +
-			"the config, `haldir weight`, `haldir drain` or `on_failure`. See docs/ipvs.md.",
+		help: "Moves a sticky client to another real server on its next connection if its current server has " +
+			"weight 0. Set it to false to let sticky sessions finish on that server while new clients go elsewhere " +
+			"(see docs/ipvs.md). It affects every service with `persistence`, whether the weight of 0 comes from the " +
+			"config, `haldir weight`, `haldir drain` or `on_failure`.",
 	},
 )
 
@@ -76,23 +78,23 @@ var (
 
 func notifyKeys(states []string) []key {
 	events := map[string]string{
-		"master": "this node has become master, and has the addresses",
-		"backup": "this node has become backup, also after a start",
-		"fault": "this node cannot take part in the election, " +
-			"because a link, an address or a tracker has failed",
-		"stop": "this node leaves the election because of a stop, " +
-			"maintenance or a reload that removes the router",
-		"any": "one of the states above begins, after the hook for that state. " +
-			"A program gets four more arguments, as in keepalived: the type, the name, the state and the priority",
-		"offered":         "this node has begun to offer the addresses to the routers",
-		"withdrawn":       "this node has withdrawn the addresses, or finds at its start that it cannot offer them",
-		"peer_lost":       "no other node can take over any more",
-		"peer_back":       "another node can take over again",
-		"verdict":         "the first line of haldir status has changed its state, as from OK to Not served",
-		"quorum_lost":     "too few real servers answer clients, even if a sorry server replaces them",
-		"quorum_regained": "enough real servers answer again",
-		"real_down":       "a real server goes down",
-		"real_up":         "a real server comes up",
+		"master": "this node has become master and holds the VIPs",
+		"backup": "this node becomes a backup, including at startup",
+		"fault":  "this node drops out of the election because a link, an address or a tracker has failed",
+		"stop": "this node leaves the election because you stopped haldir, put the node into maintenance, or " +
+			"reloaded a config without the virtual router",
+		"any": "this node enters any of the states above, after that state's own hook. As in keepalived, a script " +
+			"gets four extra arguments: the type, name, state and priority",
+		"offered":   "this node starts offering the VIPs to your routers",
+		"withdrawn": "this node withdraws the VIPs, or finds at startup that it can't offer them",
+		"peer_lost": "redundancy is lost, meaning that no other node could take over",
+		"peer_back": "redundancy is restored, meaning that another node could take over again",
+		"verdict": "the verdict on the first line of `haldir status` changes, for example from `OK` to `Not " +
+			"served`",
+		"quorum_lost":     "too few real servers are left to meet `quorum`, even if a sorry server stands in for them",
+		"quorum_regained": "enough real servers are back to meet `quorum` again",
+		"real_down":       "one of the service's real servers goes down",
+		"real_up":         "one of the service's real servers comes up",
 	}
 	samples := map[string]string{
 		"backup": `{ url = "https://hooks.example.org/haldir?token=x" }`,
@@ -106,7 +108,7 @@ func notifyKeys(states []string) []key {
 			kind:   custom(notifyLegal),
 			traits: sensitive,
 			sample: sample,
-			form:   "a program as a list, or a table with command, url or both",
+			form:   "a command as a list, or a table with `command`, `url` or both",
 			help:   "Runs when " + events[state] + ".",
 		})
 	}
@@ -117,7 +119,8 @@ func notifyKeys(states []string) []key {
 			preset: `"nobody"`,
 			sample: `"root"`,
 			ptr:    ptrOf(func(n *config.Notify) *string { return &n.User }),
-			help:   "The user that runs the programs. haldir refuses programs that anybody but root can change.",
+			help: "The user that the hook scripts run as. Haldir refuses to run a script that anyone other than " +
+				"root can modify.",
 		},
 		key{
 			name:   "timeout",
@@ -125,7 +128,7 @@ func notifyKeys(states []string) []key {
 			preset: `"10s"`,
 			sample: `"30s"`,
 			ptr:    ptrOf(func(n *config.Notify) *time.Duration { return &n.Timeout }),
-			help:   "After this time a program is killed with its children.",
+			help:   "How long a hook script may run before haldir kills it and its child processes.",
 		},
 	)
 }
@@ -148,8 +151,8 @@ var connectionSyncKeys = newSection("[connection_sync]",
 		traits: mandatory,
 		sample: `"eth1"`,
 		value:  valueOf(func(s *config.ConnectionSync) any { return cmp.Or(s.InterfaceTemplate, s.Interface) }),
-		help: "The interface for the messages. Use a network that only the nodes can reach, " +
-			"because everyone who can send there can forge connections. It may be a template.",
+		help: "The interface that carries the sync messages. Choose a network that only the nodes can reach, " +
+			"because anyone who can send packets on it can forge connections. You can use a template.",
 	},
 	key{
 		name:   "id",
@@ -157,7 +160,8 @@ var connectionSyncKeys = newSection("[connection_sync]",
 		traits: mandatory,
 		sample: "51",
 		ptr:    ptrOf(func(s *config.ConnectionSync) *uint8 { return &s.ID }),
-		help:   "The ID of the pair. It is the same on both nodes, and no other pair on that network may have it.",
+		help: "Identifies this pair's sync messages. It must be the same on both nodes, and no other pair on that " +
+			"network may use it.",
 	},
 	key{
 		name:   "group",
@@ -165,7 +169,8 @@ var connectionSyncKeys = newSection("[connection_sync]",
 		preset: `"224.0.0.81"`,
 		sample: `"224.0.0.82"`,
 		ptr:    ptrOf(func(s *config.ConnectionSync) *netip.Addr { return &s.Group }),
-		help:   "The multicast group of the messages.",
+		form:   "an IPv4 multicast address",
+		help:   "The multicast group that sync messages are sent to.",
 	},
 	key{
 		name:   "port",
@@ -173,7 +178,7 @@ var connectionSyncKeys = newSection("[connection_sync]",
 		preset: "8848",
 		sample: "8849",
 		ptr:    ptrOf(func(s *config.ConnectionSync) *uint16 { return &s.Port }),
-		help:   "The UDP port of the messages.",
+		help:   "The UDP port that sync messages are sent to.",
 	},
 	key{
 		name:   "ttl",
@@ -181,7 +186,7 @@ var connectionSyncKeys = newSection("[connection_sync]",
 		preset: "1",
 		sample: "2",
 		ptr:    ptrOf(func(s *config.ConnectionSync) *uint8 { return &s.TTL }),
-		help:   "The time to live of the messages. 1 keeps them on this network.",
+		help:   "The TTL of sync messages. The default keeps them on the local network.",
 	},
 	key{
 		name:   "refresh",
@@ -189,7 +194,8 @@ var connectionSyncKeys = newSection("[connection_sync]",
 		preset: `"10s"`,
 		sample: `"30s"`,
 		ptr:    ptrOf(func(s *config.ConnectionSync) *time.Duration { return &s.Refresh }),
-		help:   "The time between messages about a connection in use. The first one is sent when it is established.",
+		help: "How often the kernel sends an update about an active connection. The first message goes out as soon " +
+			"as the connection is established.",
 	},
 	key{
 		name:   "retries",
@@ -197,7 +203,7 @@ var connectionSyncKeys = newSection("[connection_sync]",
 		preset: "1",
 		sample: "2",
 		ptr:    ptrOf(func(s *config.ConnectionSync) *uint8 { return &s.Retries }),
-		help:   "How often each message is repeated until the next one, because messages may get lost.",
+		help:   "How many times the kernel repeats each sync message before the next refresh, in case one gets lost.",
 	},
 	key{
 		name:   "queue",
@@ -205,7 +211,8 @@ var connectionSyncKeys = newSection("[connection_sync]",
 		traits: omitEmpty,
 		sample: "65536",
 		ptr:    ptrOf(func(s *config.ConnectionSync) *uint32 { return &s.Queue }),
-		help:   "How many messages may wait to be sent. Default: the kernel chooses by its memory.",
+		help: "How many sync messages can be waiting to be sent. Default: chosen by the kernel, based on the " +
+			"amount of memory.",
 	},
 )
 
@@ -224,8 +231,8 @@ var timeoutKeys = newSection("[ipvs.timeouts]",
 		preset: `"0s"`,
 		sample: `"1h"`,
 		ptr:    ptrOf(func(t *config.Timeouts) *time.Duration { return &t.TCP }),
-		help: "How long the kernel keeps an established TCP connection without packets. " +
-			"The kernel's own default is 15 minutes.",
+		help: "How long IPVS remembers an established TCP connection that's idle. Raise it if your connections " +
+			"stay quiet for longer than the kernel's default of 15 minutes.",
 	},
 	key{
 		name:   "tcp_fin",
@@ -233,7 +240,7 @@ var timeoutKeys = newSection("[ipvs.timeouts]",
 		preset: `"0s"`,
 		sample: `"30s"`,
 		ptr:    ptrOf(func(t *config.Timeouts) *time.Duration { return &t.TCPFin }),
-		help:   "How long the kernel keeps a TCP connection after a FIN. The kernel's own default is 2 minutes.",
+		help:   "How long IPVS remembers a TCP connection after seeing a FIN. The kernel's default is 2 minutes.",
 	},
 	key{
 		name:   "udp",
@@ -241,8 +248,7 @@ var timeoutKeys = newSection("[ipvs.timeouts]",
 		preset: `"0s"`,
 		sample: `"30s"`,
 		ptr:    ptrOf(func(t *config.Timeouts) *time.Duration { return &t.UDP }),
-		help: "How long the kernel keeps the entry of a UDP client without packets. " +
-			"The kernel's own default is 5 minutes.",
+		help:   "How long IPVS remembers a UDP client after its last packet. The kernel's default is 5 minutes.",
 	},
 )
 
@@ -252,24 +258,25 @@ var apiKeys = newSection("[api]",
 		kind:   parsed[string]{socketLegal, parseSocket},
 		sample: `"/run/haldir/haldir.sock"`,
 		ptr:    ptrOf(func(a *config.API) *string { return &a.Socket }),
-		help: "The Unix socket for `haldir status` and the other commands. " +
-			"Default: haldir.sock in the run directory.",
+		help: "The Unix socket through which `haldir status` and the other commands talk to the daemon. Default: " +
+			"`haldir.sock` in the run directory, normally `/run/haldir`.",
 	},
 	key{
 		name:   "group",
 		kind:   name(),
 		sample: `"monitoring"`,
 		ptr:    ptrOf(func(a *config.API) *string { return &a.Group }),
-		help: "A group of this host whose members can use the commands that only read, " +
-			"such as `haldir status` and `haldir events`. Default: only root can.",
+		help: "Lets the members of this Unix group run read-only commands, such as `haldir status` and `haldir " +
+			"events`. Default: none, so only root can run them.",
 	},
 	key{
 		name:   "listen",
 		kind:   parsed[netip.AddrPort]{apiListenLegal, parseAPIListen},
 		sample: `"127.0.0.1:9512"`,
 		ptr:    ptrOf(func(a *config.API) *netip.AddrPort { return &a.Listen }),
-		help: "The address where HTTP serves the status page (/), metrics for Prometheus (/metrics) and the status " +
-			"as JSON (/status). Everyone who can reach it can read them, but not change anything. Default: none.",
+		help: "Starts an HTTP server on this address, with the status page at `/`, Prometheus metrics at " +
+			"`/metrics` and the status as JSON at `/status`. Anyone who can reach the address can read all of these, " +
+			"but can't change anything. Default: none.",
 	},
 	key{
 		name:   "hosts",
@@ -278,10 +285,10 @@ var apiKeys = newSection("[api]",
 		sample: `["lvs1.example.org"]`,
 		with:   `listen = "127.0.0.1:9512"`,
 		value:  valueOf(func(a *config.API) any { return a.Hosts }),
-		form:   "a list of host names without a port",
-		help: "Further names by which browsers reach the status page, for example through a proxy. " +
-			"If `listen` is on loopback, the page and its JSON otherwise answer only to IP addresses, " +
-			"`localhost` and the names of this node, so that no web site can read them through your browser. " +
-			"/metrics and /master/NAME answer to any name.",
+		form:   "a list of hostnames without ports",
+		help: "Extra hostnames that browsers may use to reach the status page, for example through a reverse " +
+			"proxy. You only need this if `listen` is a loopback address. In that case, the page and its JSON " +
+			"normally only accept requests for an IP address, `localhost` or this node's own names, so that a " +
+			"website can't read them through your browser. `/metrics` and `/master/NAME` accept any hostname.",
 	},
 )

@@ -24,7 +24,7 @@ var serviceKeys = newSection("[[service]]",
 		traits: mandatory,
 		sample: `"web"`,
 		ptr:    ptrOf(func(s *config.Service) *string { return &s.Name }),
-		help:   "The name of the service in the status, the log and commands.",
+		help:   "Identifies the service in the status, in logs and on the command line.",
 	},
 	key{
 		name:   "listen",
@@ -38,10 +38,11 @@ var serviceKeys = newSection("[[service]]",
 			sorted := sortedBy(s.Marked, config.Range.String)
 			return slicesx.Map(sorted, config.Range.String)
 		}),
-		form: "a list of addresses with ports",
-		help: `The addresses and ports that clients connect to. The addresses are virtual addresses of one [[vrrp]]. ` +
-			`Addresses and ports may be ranges, as in "192.0.2.100-192.0.2.109:80" and "192.0.2.100:8000-8099", ` +
-			`with up to 64 combinations. The kernel balances each of them separately.`,
+		form: "a list of IP addresses with ports",
+		help: "The addresses and ports that clients connect to. The addresses must all be VIPs of the same " +
+			`[[vrrp]] or [[anycast]] block. You can give ranges, such as "192.0.2.100-192.0.2.109:80" or ` +
+			`"192.0.2.100:8000-8099". The kernel balances each combination of address and port separately, so one ` +
+			"range is limited to 64 combinations unless you set `fwmark`.",
 	},
 	key{
 		name:   "fwmark",
@@ -50,9 +51,10 @@ var serviceKeys = newSection("[[service]]",
 		sample: "7",
 		digest: "FWMark",
 		ptr:    ptrOf(func(s *config.Service) *uint32 { return &s.FWMark }),
-		help: "Makes all of `listen` one service in the kernel for each family, selected by this firewall mark. " +
-			"`listen` may then have ranges of any size. Persistence covers a client's connections to all addresses " +
-			"and ports. haldir marks the packets in its own nftables table. Nothing else may use the mark.",
+		help: "Combines everything in `listen` into one IPVS service per address family, selected by this firewall " +
+			"mark. Use it for large ranges (up to 4096 addresses each, with any number of ports), or to make " +
+			"persistence cover a client's connections to all the addresses and ports. Haldir marks the packets in " +
+			"its own nftables table, so you only have to pick a mark that nothing else uses.",
 	},
 	key{
 		name:   "protocol",
@@ -60,7 +62,7 @@ var serviceKeys = newSection("[[service]]",
 		preset: `"tcp"`,
 		sample: `"udp"`,
 		ptr:    ptrOf(func(s *config.Service) *string { return &s.Protocol }),
-		help:   "The protocol of the service. For TCP and UDP on one port, write two services.",
+		help:   "The transport protocol to balance. To serve both TCP and UDP on one port, define two services.",
 	},
 	key{
 		name:   "scheduler",
@@ -68,9 +70,9 @@ var serviceKeys = newSection("[[service]]",
 		preset: `"wlc"`,
 		sample: `"rr"`,
 		ptr:    ptrOf(func(s *config.Service) *string { return &s.Scheduler }),
-		help: `How the kernel selects a real server for a new connection. ` +
-			`"wlc" takes the server with the fewest connections for its weight, "rr" each server in turn, ` +
-			`and "mh" the same server for the same client address. docs/ipvs.md compares all of them.`,
+		help: `How the kernel picks a real server for each new connection. "wlc" picks the server with the fewest ` +
+			`connections relative to its weight, "rr" takes the servers in turn, and "mh" maps each client address ` +
+			"to the same server every time. For a comparison of all the schedulers, see docs/ipvs.md.",
 	},
 	key{
 		name:   "forward",
@@ -78,12 +80,15 @@ var serviceKeys = newSection("[[service]]",
 		preset: `"dr"`,
 		sample: `"snat"`,
 		ptr:    ptrOf(func(s *config.Service) *string { return &s.Forward }),
-		help: "How packets reach the real servers. \"dr\" (direct routing): the real servers are on the director's " +
-			"network, have the virtual address too (`haldir realserver run`) and answer clients directly. " +
-			"\"tun\": the same through a tunnel, so they may be anywhere; a tunnel can also carry IPv6 over IPv4 " +
-			"and IPv4 over IPv6. \"nat\": the answers return through the director, which can change ports. " +
-			"\"snat\": like \"nat\", but the director replaces the source too, so the real servers need no setup, " +
-			"and do not see the client's address.",
+		help: "How the director forwards packets to the real servers:\n\n" +
+			`* "dr" (direct routing) has the real servers reply directly to clients. They must be on the director's ` +
+			"network and have the VIP configured too, which `haldir realserver run` does for you.\n" +
+			`* "tun" works like "dr" but through a tunnel, so the real servers can be anywhere. The tunnel can also ` +
+			"carry IPv6 over IPv4, or IPv4 over IPv6.\n" +
+			`* "nat" needs the replies to return through the director, and lets the real servers use a different ` +
+			"port.\n" +
+			`* "snat" works like "nat" but also rewrites the source address. The real servers need no setup, but ` +
+			"they don't see the client's address.",
 	},
 	key{
 		name:   "snat_source",
@@ -92,10 +97,10 @@ var serviceKeys = newSection("[[service]]",
 		sample: `["192.0.2.100"]`,
 		value:  valueOf(func(s *config.Service) any { return sortedText(s.Sources, netip.Addr.Compare) }),
 		with:   `forward = "snat"`,
-		form:   "a list of addresses, at most one of each family",
-		help: "With `snat`: the address that the real servers see and reply to. " +
-			"It must be a virtual address that moves with those of `listen`. " +
-			"Default: the address in `listen`, or with `fwmark` the first of its range.",
+		form:   "a list of IP addresses, at most one per address family",
+		help: `The source address that the real servers see, and reply to, with forward = "snat". It must be a VIP ` +
+			"that moves together with the ones in `listen`. Default: the address in `listen`, or the first address " +
+			"of its range if you use `fwmark`.",
 	},
 	key{
 		name:   "receive",
@@ -104,9 +109,9 @@ var serviceKeys = newSection("[[service]]",
 		sample: `"redirect"`,
 		traits: omitEmpty,
 		ptr:    ptrOf(func(s *config.Service) *bool { return &s.Redirect }),
-		help: `How real servers accept packets with dr. "address": they have the virtual address. "redirect": ` +
-			`they do not have it, and redirect its packets to their own address, optionally to a different port. ` +
-			`This needs connection tracking on each real server.`,
+		help: `How the real servers accept packets for the VIP with forward = "dr". With "address", each real ` +
+			`server has the VIP configured. With "redirect", it redirects those packets to its own address instead, ` +
+			"and can change the port as it does so. Redirecting needs connection tracking on every real server.",
 	},
 	schedulerFlagsKey,
 	key{
@@ -115,7 +120,8 @@ var serviceKeys = newSection("[[service]]",
 		preset: `"0s"`,
 		sample: `"10m"`,
 		ptr:    ptrOf(func(s *config.Service) *time.Duration { return &s.Persistence }),
-		help:   "How long new connections of a client go to the same real server (sticky sessions).",
+		help: "Turns on sticky sessions: for this long, a client's new connections go to the same real server as " +
+			"its last one.",
 	},
 	key{
 		name:   "persistence_mask",
@@ -131,7 +137,9 @@ var serviceKeys = newSection("[[service]]",
 			return fmt.Sprintf("/%d", s.Attributes.PersistencePrefix)
 		}),
 		with: `persistence = "10m"`,
-		help: "Sends all IPv4 clients of one network to the same real server. Only with `persistence`.",
+		form: `a netmask such as "255.255.255.0", or a prefix length such as "/24"`,
+		help: "Treats all IPv4 clients in a network of this size as one client, so that they stick to the same " +
+			"real server. Requires `persistence`.",
 	},
 	key{
 		name:   "persistence_prefix",
@@ -141,8 +149,8 @@ var serviceKeys = newSection("[[service]]",
 		digest: "Prefix",
 		ptr:    ptrOf(func(s *config.Service) *uint8 { return &s.Attributes.PersistencePrefix6 }),
 		with:   `persistence = "10m"`,
-		help: "Sends all IPv6 clients with the same prefix of this length to the same real server. " +
-			"Only with `persistence`.",
+		help: "Treats all IPv6 clients that share a prefix of this length as one client, so that they stick to the " +
+			"same real server. Requires `persistence`.",
 	},
 	key{
 		name:   "persistence_engine",
@@ -152,8 +160,8 @@ var serviceKeys = newSection("[[service]]",
 		digest: "Engine",
 		ptr:    ptrOf(func(s *config.Service) *string { return &s.Attributes.PersistenceEngine }),
 		with:   "protocol = \"udp\"\npersistence = \"10m\"",
-		help: "The value that identifies a client instead of its address: \"sip\" uses the call ID. " +
-			"Only with `persistence` and protocol = \"udp\".",
+		help: `Makes sessions sticky by something other than the client's address. The only engine, "sip", uses ` +
+			"the SIP call ID. Requires `persistence` and protocol = \"udp\".",
 	},
 	key{
 		name:   "one_packet",
@@ -162,9 +170,9 @@ var serviceKeys = newSection("[[service]]",
 		traits: omitEmpty,
 		ptr:    ptrOf(func(s *config.Service) *bool { return &s.Attributes.OnePacket }),
 		with:   `protocol = "udp"`,
-		help: `Whether each datagram is balanced separately, for protocols with one request and one response. ` +
-			`Only with protocol = "udp". ` +
-			`With forward = "nat", no answer reaches a client.`,
+		help: "Balances every UDP datagram separately, which suits protocols with one request and one response, " +
+			`such as DNS. Requires protocol = "udp". With forward = "nat", replies never reach the client, and you ` +
+			`can't use it with "snat" at all.`,
 	},
 	key{
 		name:   "tunnel",
@@ -189,8 +197,8 @@ var serviceKeys = newSection("[[service]]",
 		preset: "1",
 		sample: "2",
 		ptr:    ptrOf(func(s *config.Service) *uint32 { return &s.Pool.Quorum }),
-		help: "The sum of weights that must be up for the service to count as served, " +
-			"at most that of all real servers.",
+		help: "The minimum total weight of healthy real servers for the service to count as served. Raise it if " +
+			"one server can't carry the whole load. It can't exceed the total weight of all the real servers.",
 	},
 	key{
 		name:   "hysteresis",
@@ -199,8 +207,9 @@ var serviceKeys = newSection("[[service]]",
 		sample: "1",
 		ptr:    ptrOf(func(s *config.Service) *uint32 { return &s.Pool.Hysteresis }),
 		with:   "quorum = 2",
-		help: "How far the sum of weights has to fall below the quorum to lose it, " +
-			"and to exceed it to regain it. Less than the quorum.",
+		help: "Adds a margin around `quorum`, so that one unstable server doesn't keep flipping the service's " +
+			"state. The service loses quorum when the healthy weight falls below `quorum` minus this value, and " +
+			"regains it on reaching `quorum` plus this value. It must be less than `quorum`.",
 	},
 	key{
 		name:   "sorry",
@@ -213,9 +222,10 @@ var serviceKeys = newSection("[[service]]",
 			}
 			return s.Pool.Sorry.String()
 		}),
-		form: `an address, which may have a port with NAT, or "local"`,
-		help: `The fallback server for new connections while the quorum is lost. "local" is the director itself. ` +
-			`Real servers that are up keep their connections. The sorry server is not checked.`,
+		form: `an IP address (with an optional port if you use NAT), or "local"`,
+		help: `A fallback server that gets all new connections while the service has lost quorum. Use "local" for ` +
+			"the director itself. Healthy real servers keep the connections they already have. Haldir doesn't run " +
+			"health checks on the sorry server.",
 	},
 	key{
 		name:   "on_failure",
@@ -223,10 +233,12 @@ var serviceKeys = newSection("[[service]]",
 		preset: `"remove"`,
 		sample: `"drain"`,
 		ptr:    ptrOf(func(s *config.Service) *string { return &s.Pool.OnFailure }),
-		help: `What happens to the connections of a real server that goes down. It gets no new ones. ` +
-			`"remove" cuts them, so that clients connect to a different server. ` +
-			`"drain" lets TCP connections continue for the drain time, unless the machine does not answer at all. ` +
-			`"quiesce" keeps them without a limit.`,
+		help: "What happens to a real server's existing connections when it goes down. It gets no new connections " +
+			"either way.\n\n" +
+			"* \"remove\" cuts them, so that clients reconnect to another server.\n" +
+			"* \"drain\" lets TCP connections continue for the time set in `drain`, unless the host has stopped " +
+			"responding altogether.\n" +
+			`* "quiesce" keeps them indefinitely.`,
 	},
 	key{
 		name:   "slow_start",
@@ -234,9 +246,9 @@ var serviceKeys = newSection("[[service]]",
 		preset: `"0s"`,
 		sample: `"1m"`,
 		ptr:    ptrOf(func(s *config.Service) *time.Duration { return &s.Pool.SlowStart }),
-		help: "The time in which a real server that came up reaches its full share of connections, in 20 steps. " +
-			"The weights in the kernel are then up to 100 times larger. " +
-			"Not with the schedulers rr, lc, fo, ovf, dh, sh and mh.",
+		help: "Ramps a real server up to its full share of connections over this time, in 20 steps, after it comes " +
+			"up. Use it for servers that need to warm up. The weights you see in the kernel are then up to 100 times " +
+			"the configured ones. It doesn't work with the rr, lc, fo, ovf, dh, sh or mh schedulers.",
 	},
 	key{
 		name:   "panic",
@@ -244,10 +256,11 @@ var serviceKeys = newSection("[[service]]",
 		preset: `"0%"`,
 		sample: `"50%"`,
 		ptr:    ptrOf(func(s *config.Service) *uint8 { return &s.Pool.Panic }),
-		help: "If the servers that are not down have less than this share of all weights, the checks are probably " +
-			"wrong and not the servers, so failing servers stay in the pool. " +
-			`With "1%", that happens only if no server is up. A lost quorum is still reported. ` +
-			"If the quorum is lost too, a sorry server takes precedence.",
+		form:   `a percentage from "1%" to "100%", or "0%" to turn it off`,
+		help: "Guards against a faulty health check taking out most of the pool. If the servers that aren't down " +
+			"make up less than this share of the total weight, haldir assumes that the checks are wrong and keeps " +
+			`the failing servers in the pool. With "1%", that only happens when no server is up. If the service has ` +
+			"also lost quorum, haldir still reports that, and a sorry server takes precedence.",
 	},
 	key{
 		name:   "drain",
@@ -255,9 +268,9 @@ var serviceKeys = newSection("[[service]]",
 		preset: `"5m"`,
 		sample: `"1h"`,
 		ptr:    ptrOf(func(s *config.Service) *time.Duration { return &s.Pool.Drain }),
-		help: "How long existing connections to a real server may continue after it was removed from " +
-			"the configuration or by `haldir drain`, or has failed with `on_failure = \"drain\"`. " +
-			"It gets no new ones in this time.",
+		help: "How long a real server's existing connections may continue once it stops getting new ones. This " +
+			"applies when you remove the server from the config, when you run `haldir drain`, and when it fails with " +
+			`on_failure = "drain".`,
 	},
 	key{
 		name:   "load",
@@ -266,9 +279,9 @@ var serviceKeys = newSection("[[service]]",
 		sample: `"always"`,
 		traits: omitEmpty,
 		ptr:    ptrOf(func(s *config.Service) *bool { return &s.LoadAlways }),
-		help: `Which directors have the service in their kernel: "master", only the master, ` +
-			`so that a backup can be a real server at the same time; ` +
-			`or "always", all nodes, so that connections from [connection_sync] find their real server.`,
+		help: `Which directors load the service into their kernel. With "master", only the master does, so a ` +
+			`backup can double as a real server. With "always", every node does, so that connections copied by ` +
+			"[connection_sync] can find their real server.",
 	},
 	key{
 		name:   "stateless",
@@ -276,9 +289,9 @@ var serviceKeys = newSection("[[service]]",
 		preset: "false",
 		traits: omitEmpty,
 		ptr:    ptrOf(func(s *config.Service) *bool { return &s.Stateless }),
-		help: "Whether either node can continue any connection without having seen it, " +
-			"because only the client's address selects the real server. Needs the scheduler mh, " +
-			"which becomes the default, or sh. Not with nat or `persistence`. See docs/connections.md.",
+		help: "Lets either node continue a connection that it has never seen, because the choice of real server " +
+			`depends only on the client's address (see docs/connections.md). This needs the "mh" or "sh" scheduler, ` +
+			"and changes the default scheduler to \"mh\". You can't combine it with NAT or `persistence`.",
 	},
 	key{
 		name:   "check",
@@ -294,7 +307,8 @@ var serviceKeys = newSection("[[service]]",
 		sample: `"any"`,
 		traits: omitEmpty | omitPreset,
 		ptr:    ptrOf(func(s *config.Service) *string { return &s.HealthyWhen }),
-		help:   `With several checks: whether a real server must pass "all" of them or "any".`,
+		help: `Decides whether a real server with several health checks must pass "all" of them to be up, or just ` +
+			`"any" one.`,
 	},
 	key{
 		name:   "notify",
@@ -320,9 +334,9 @@ var tunnelKeys = newSection("[service.tunnel]",
 		preset: `"ipip"`,
 		sample: `"gre"`,
 		ptr:    ptrOf(func(t *config.Tunnel) *string { return &t.Type }),
-		help: `The encapsulation: "ipip" adds 20 bytes to each packet, "gre" 24 and "gue" 32. ` +
-			`"gue" uses UDP, which every network forwards. ` +
-			`Its real servers need the kernel module fou, which is not loaded automatically.`,
+		help: `How packets are encapsulated. "ipip" adds 20 bytes to each packet, "gre" adds 24 and "gue" adds 32. ` +
+			`Choose "gue" if your network doesn't forward the other two, because it runs over UDP. It needs the ` +
+			"`fou` kernel module on the real servers, and that module isn't loaded automatically.",
 	},
 	key{
 		name:   "port",
@@ -330,7 +344,8 @@ var tunnelKeys = newSection("[service.tunnel]",
 		sample: "6080",
 		ptr:    ptrOf(func(t *config.Tunnel) *uint16 { return &t.Port }),
 		with:   `type = "gue"`,
-		help:   "The UDP port of the real servers. Required with gue, and only with it.",
+		help: `The UDP port on which the real servers receive tunneled packets. It's required with type = "gue" ` +
+			"and invalid with the other types.",
 	},
 	key{
 		name:   "checksum",
@@ -339,8 +354,8 @@ var tunnelKeys = newSection("[service.tunnel]",
 		sample: `"full"`,
 		ptr:    ptrOf(func(t *config.Tunnel) *string { return &t.Checksum }),
 		with:   `type = "gre"`,
-		help: `The checksum in the header of the tunnel. "full" needs gue or gre. ` +
-			`"remote" needs gue, and the real server computes the checksum.`,
+		help: `Adds a checksum to the tunnel header. "full" works with "gue" and "gre" tunnels. "remote" leaves ` +
+			`computing the checksum to the real server, and only works with "gue".`,
 	},
 )
 
@@ -351,10 +366,10 @@ var realKeys = newSection("[[service.real]]",
 		traits: mandatory,
 		sample: `"192.0.2.11"`,
 		value:  valueOf(func(r *config.Real) any { return r.String() }),
-		form:   `an address, which may have a port with NAT, or "local"`,
-		help: `The real server's own address. It serves the listeners of the same family. ` +
-			`With NAT it may have a port: "192.0.2.11:8080", "[2001:db8::11]:8080". ` +
-			`"local" is the master itself, with the program that listens there on the port of the service.`,
+		form:   `an IP address (with an optional port if you use NAT), or "local"`,
+		help: "The real server's own IP address. The server gets traffic for the `listen` addresses of the same " +
+			`family. With NAT, you can add a port, as in "192.0.2.11:8080" or "[2001:db8::11]:8080". Use "local" to ` +
+			"send connections to whatever is listening on the service's port on the master itself.",
 	},
 	key{
 		name:   "weight",
@@ -362,7 +377,8 @@ var realKeys = newSection("[[service.real]]",
 		preset: "1",
 		sample: "2",
 		ptr:    ptrOf(func(r *config.Real) *uint32 { return &r.Weight }),
-		help:   "The server's share of connections. With 0 it gets no new ones.",
+		help: "This server's share of new connections, relative to the other real servers. A server with weight 0 " +
+			"gets none.",
 	},
 	key{
 		name:   "upper",
@@ -370,8 +386,9 @@ var realKeys = newSection("[[service.real]]",
 		traits: omitEmpty,
 		sample: "1000",
 		ptr:    ptrOf(func(r *config.Real) *uint32 { return &r.Upper }),
-		help: "At this number of connections the server gets no new ones until it has fewer than `lower`. " +
-			"Closed connections count for two minutes, and UDP flows for five. Default: no limit.",
+		help: "Caps the number of connections to this server. Once it reaches the cap, it gets no new connections " +
+			"until the count drops below `lower`. Leave some headroom, because closed connections still count for " +
+			"two minutes, and UDP flows for five. Default: no limit.",
 	},
 	key{
 		name:   "lower",
@@ -380,8 +397,8 @@ var realKeys = newSection("[[service.real]]",
 		sample: "800",
 		ptr:    ptrOf(func(r *config.Real) *uint32 { return &r.Lower }),
 		with:   "upper = 1000",
-		help: "A server that has reached `upper` gets new connections again when it has fewer than this. " +
-			"Default: three quarters of `upper`.",
+		help: "After a server has reached `upper`, its connection count must drop below this value before it gets " +
+			"new connections again. Default: three quarters of `upper`.",
 	},
 	key{
 		name:   "check",
@@ -390,9 +407,9 @@ var realKeys = newSection("[[service.real]]",
 		value:  valueOf(func(r *config.Real) any { return canonicalChecks(r.Checks) }),
 		parts:  valueOf(func(r *config.Real) any { return r.Checks }),
 		sample: `{ address = "198.51.100.12", port = 8081 }`,
-		form:   "a table with the keys of [service.check]",
-		help: "A check for only this server. Missing keys are taken from [service.check], unless the types differ " +
-			"or there are several checks. The additional key `address` is checked instead of the " +
-			"real server's address. Default: the checks of the service.",
+		form:   "a table of [service.check] settings",
+		help: "Overrides the health check for this one server. Any setting you leave out is inherited from " +
+			"[service.check], unless the types differ or there are several checks. You can also set `address` here " +
+			"to probe something other than the real server's own address. Default: the service's checks.",
 	},
 )

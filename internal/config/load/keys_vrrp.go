@@ -20,7 +20,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		traits: mandatory,
 		sample: `"edge"`,
 		ptr:    ptrOf(func(v *config.VRRP) *string { return &v.Name }),
-		help:   "The name of the virtual router in the status, the log and commands.",
+		help:   "Identifies the virtual router in the status, in logs and on the command line.",
 	},
 	key{
 		name:   "interface",
@@ -28,8 +28,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 		traits: mandatory,
 		sample: `"eth0"`,
 		value:  valueOf(func(v *config.VRRP) any { return cmp.Or(v.InterfaceTemplate, v.Interface) }),
-		help: "The interface for the adverts and the addresses. " +
-			"If it does not exist, the virtual router waits for it. It may be a template.",
+		help: "The interface that carries the VRRP adverts and the VIPs. If it doesn't exist yet, the virtual " +
+			"router waits for it to appear. You can use a template if the name differs between nodes.",
 	},
 	key{
 		name:   "router_id",
@@ -37,8 +37,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 		traits: mandatory,
 		sample: "100",
 		ptr:    ptrOf(func(v *config.VRRP) *uint8 { return &v.RouterID }),
-		help: "The number of the virtual router in adverts (VRID). " +
-			"It is the same on all nodes, and no other virtual router on this network may have it.",
+		help: "The virtual router ID (VRID), which tells the nodes which adverts belong to this virtual router. It " +
+			"must be the same on all nodes, and no other virtual router on the network may use it.",
 	},
 	key{
 		name:   "version",
@@ -46,8 +46,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 		preset: "3",
 		sample: "2",
 		ptr:    ptrOf(func(v *config.VRRP) *uint8 { return &v.Version }),
-		help: "The version of VRRP: 3 (RFC 9568), or 2 (RFC 3768, only IPv4) for peers " +
-			"that do not support version 3. It is the same on all nodes.",
+		help: "The VRRP version, which must be the same on all nodes. Stay with 3 (RFC 9568) unless the other node " +
+			"doesn't support it. Version 2 (RFC 3768) only works with IPv4.",
 	},
 	key{
 		name:   "checksum",
@@ -56,8 +56,10 @@ var vrrpKeys = newSection("[[vrrp]]",
 		sample: `"rfc9568"`,
 		traits: omitEmpty,
 		ptr:    ptrOf(func(v *config.VRRP) *string { return &v.Checksum }),
-		help: `The checksum of version 3 over IPv4: "rfc5798" includes the source and destination addresses, ` +
-			`as most other implementations expect, and "rfc9568" does not. haldir accepts both. Not with version = 2.`,
+		help: `Selects how haldir computes the checksum of the VRRPv3 adverts it sends over IPv4. "rfc5798" ` +
+			"includes the source and destination addresses, which is what most other implementations expect. Use " +
+			`"rfc9568" for one that leaves them out. Haldir accepts both forms on incoming adverts. You can't set ` +
+			"this with version = 2.",
 	},
 	key{
 		name:   "authentication",
@@ -66,8 +68,10 @@ var vrrpKeys = newSection("[[vrrp]]",
 		sample: `"k3eps0ut"`,
 		ptr:    ptrOf(func(v *config.VRRP) *config.Secret { return &v.Authentication }),
 		with:   "version = 2",
-		help: "The simple-text password of version 2, the same on all nodes. " +
-			"It prevents mistakes but does not stop attackers, because everyone on the link can read it.",
+		form:   "a string of 1 to 8 bytes, without NUL characters",
+		help: "The plain-text password for VRRPv2, which must be the same on all nodes. It guards against " +
+			"configuration mistakes, but it won't stop an attacker, because anyone on the link can read it. For " +
+			"that, use `hmac`.",
 	},
 	key{
 		name:   "hmac",
@@ -75,8 +79,12 @@ var vrrpKeys = newSection("[[vrrp]]",
 		traits: omitEmpty | addedLater,
 		sample: `"enforce"`,
 		ptr:    ptrOf(func(v *config.VRRP) *string { return &v.HMAC }),
-		help: `Whether adverts are signed with the pair key (docs/security.md), so that a host without the ` +
-			`key cannot become master. Set it to "receive" on all nodes, then to "permissive", then to "enforce".`,
+		help: "Signs adverts with the pair key, so that a host without the key can't become master (see " +
+			"docs/security.md). Turn it on in three steps, and finish each step on all nodes before you start the " +
+			"next:\n\n" +
+			"1. \"receive\" checks signatures, but accepts every advert and doesn't sign its own.\n" +
+			"2. \"permissive\" also signs its own adverts.\n" +
+			`3. "enforce" also drops adverts that lack a valid signature.`,
 	},
 	key{
 		name:   "priority",
@@ -92,10 +100,11 @@ var vrrpKeys = newSection("[[vrrp]]",
 			}
 			return table
 		}),
-		form: "a table of node names and whole numbers from 1 to 255, or one number for all nodes",
-		help: "The node with the highest priority becomes master. A node that is missing in the table does not run " +
-			"this virtual router. Only the node that owns the addresses may have 255. " +
-			"Between equal priorities the higher IP address wins an election. Default: 100 for all nodes.",
+		form: "a table that maps node names to integers from 1 to 255, or one integer for all nodes",
+		help: "Decides which node becomes master. The highest priority wins the election, and the higher IP " +
+			"address breaks a tie. List every node that should take part, because a node that isn't in the table " +
+			"doesn't run this virtual router. 255 is reserved for the node that owns the addresses. Default: 100 for " +
+			"all nodes.",
 	},
 	key{
 		name:   "interval",
@@ -103,10 +112,12 @@ var vrrpKeys = newSection("[[vrrp]]",
 		preset: `"1s"`,
 		sample: `"100ms"`,
 		ptr:    ptrOf(func(v *config.VRRP) *time.Duration { return &v.Interval }),
-		help: `The time between adverts, the same on all nodes. A backup takes over from a crashed master after 3 ` +
-			`intervals and (256 - priority) / 256 of an interval: 3.6 s with the defaults, and 0.36 s with "100ms". ` +
-			`A pause of the master for that long then causes a takeover too; docs/vrrp.md has the trade. ` +
-			`With version = 2, the interval is 1 to 255 whole seconds, and the fraction is of a second.`,
+		help: "How often the master sends an advert, which determines how quickly a backup notices a crash. Use " +
+			"the same value on all nodes. A backup takes over after three intervals plus (256 - priority) / 256 of " +
+			`an interval, which is 3.6 s with the defaults and 0.36 s with "100ms". The catch with a short interval ` +
+			"is that a master that merely freezes for that long also triggers a takeover (see docs/vrrp.md).\n\n" +
+			"With version = 2, the interval must be 1 to 255 whole seconds, and the extra wait is (256 - priority) / " +
+			"256 of a second.",
 	},
 	key{
 		name:   "preempt",
@@ -116,8 +127,9 @@ var vrrpKeys = newSection("[[vrrp]]",
 		// The digest ignores LeaderStays, because release 0.4.0 must compute the same one.
 		value: valueOf(func(v *config.VRRP) any { return v.Preempt || v.LeaderStays }),
 		parts: valueOf(func(v *config.VRRP) any { return v.Preempt }),
-		help: "Whether a node with a higher priority takes over from a working master. " +
-			"With a tracker that has leader = true, the default is false.",
+		help: "Lets a node with a higher priority take the VIPs from a working master. Set it to false if you'd " +
+			"rather leave them where they are when that node comes back. If a tracker has leader = true, the default " +
+			"changes to false.",
 	},
 	key{
 		name:   "preempt_delay",
@@ -126,9 +138,11 @@ var vrrpKeys = newSection("[[vrrp]]",
 		sample: `"30s"`,
 		traits: omitEmpty | omitPreset,
 		ptr:    ptrOf(func(v *config.VRRP) *time.Duration { return &v.PreemptDelay }),
-		help: "How long a node with a higher priority waits before it takes over from a working master. " +
-			"A master that stalled skips this delay, at most once in ten minutes. " +
-			"It always skips it after a pause that `max_pause` covers, which excludes a flapping link.",
+		help: "How long a node with a higher priority waits before it takes the VIPs from a working master. Set it " +
+			"to give a recovered node time to settle.\n\n" +
+			"A master that lost the VIPs only because it froze takes them back without waiting, but at most once " +
+			"every ten minutes. That limit doesn't apply after a pause that `max_pause` covers (a flapping link " +
+			"isn't covered).",
 	},
 	key{
 		name:   "addresses",
@@ -143,13 +157,14 @@ var vrrpKeys = newSection("[[vrrp]]",
 			}
 			return all
 		}),
-		form: "a list of up to 255 IPv4 and IPv6 addresses, each with the prefix length of its network",
-		help: "The virtual addresses. Options of the ip command may follow an address: " +
-			"dev for a different interface (not with `vmac`), label, scope (global, site, link, host) and broadcast, " +
-			"as in \"192.0.2.102/24 dev eth1 label eth1:0\". The election stays on the interface of the router, " +
-			"so track the other interface. If hosts use the virtual router as their IPv6 default router, " +
-			"include a link-local address (\"fe80::100/64\"). " +
-			"The list may be empty if only a cloud moves an address ([vrrp.move]).",
+		form: "a list of up to 255 IPv4 and IPv6 addresses, each with its network's prefix length",
+		help: "The VIPs that the master holds. If hosts use this virtual router as their IPv6 default gateway, " +
+			`include a link-local address such as "fe80::100/64". The list can be empty if the only address that ` +
+			"moves is a cloud address in [vrrp.move].\n\n" +
+			"An address can be followed by options of `ip address`, as in \"192.0.2.102/24 dev eth1 label eth1:0\". " +
+			"Haldir supports `dev`, `label`, `scope` (global, site, link or host) and `broadcast`. If you put a VIP " +
+			"on another interface with `dev`, add a tracker for that interface, because the election still runs on " +
+			"`interface`. You can't use `dev` with `vmac`.",
 	},
 	key{
 		name:   "also",
@@ -159,8 +174,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 		value:  valueOf(func(v *config.VRRP) any { return plainTexts(v.Also) }),
 		parts:  valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Also, config.ExtraAddress.Text) }),
 		form:   "a list of addresses, with the same options as in `addresses`",
-		help: "More addresses that move with the virtual router but are not in its adverts. " +
-			"There may be any number of them, on any interface. Services may listen on them.",
+		help: "Extra VIPs that move with the virtual router but aren't listed in its adverts. You can have any " +
+			"number of them, on any interface, and services can listen on them.",
 	},
 	key{
 		name:   "routes",
@@ -169,10 +184,10 @@ var vrrpKeys = newSection("[[vrrp]]",
 		sample: `["default via 192.0.2.1 dev eth0 src 192.0.2.100 table 100"]`,
 		value:  valueOf(func(v *config.VRRP) any { return plainTexts(v.Routes) }),
 		parts:  valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Routes, config.Route.Text) }),
-		form:   "a list of routes in the syntax of the ip command",
-		help: "Routes that exist only on the master. A route has a destination or default, " +
-			"optionally after blackhole, unreachable or prohibit, then via, dev, src, metric, table and onlink. " +
-			"haldir marks its routes with protocol 72 and does not change any others.",
+		form:   "a list of routes in `ip route` syntax",
+		help: "Routes to install on whichever node is master. Write the destination or `default`, optionally " +
+			"preceded by `blackhole`, `unreachable` or `prohibit`. The supported options are `via`, `dev`, `src`, " +
+			"`metric`, `table` and `onlink`. Haldir tags its routes with protocol 72 and leaves all others alone.",
 	},
 	key{
 		name:   "rules",
@@ -181,9 +196,10 @@ var vrrpKeys = newSection("[[vrrp]]",
 		sample: `["from 192.0.2.100 lookup 100 priority 1000"]`,
 		value:  valueOf(func(v *config.VRRP) any { return plainTexts(v.Rules) }),
 		parts:  valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Rules, config.Rule.Text) }),
-		form:   "a list of rules in the syntax of the ip command",
-		help: "Routing rules that exist only on the master. A rule has from or to, iif, fwmark, lookup " +
-			"and a priority from 1 to 32765. haldir marks its rules with protocol 72 and does not change any others.",
+		form:   "a list of rules in `ip rule` syntax",
+		help: "Policy routing rules to install on whichever node is master. A rule can use `from` or `to`, `iif`, " +
+			"`fwmark`, `lookup`, and a `priority` from 1 to 32765. Haldir tags its rules with protocol 72 and leaves " +
+			"all others alone.",
 	},
 	key{
 		name:   "peers",
@@ -191,12 +207,12 @@ var vrrpKeys = newSection("[[vrrp]]",
 		traits: omitEmpty,
 		sample: `["192.0.2.1", "192.0.2.2"]`,
 		value:  valueOf(func(v *config.VRRP) any { return sortedText(v.Peers, netip.Addr.Compare) }),
-		form:   "a list of addresses without prefix length",
-		help: "For networks without multicast (unicast VRRP): the nodes' own addresses on the interface, " +
-			"at least one for each family of `addresses`. IPv6 peers are either all link-local, or none is. " +
-			"Adverts are sent only to these addresses, and accepted only from them. " +
-			"Use the same list with all nodes on each of them: a node skips its own address. " +
-			"Default: none; adverts go by multicast.",
+		form:   "a list of IP addresses without a prefix length",
+		help: "Switches to unicast VRRP, for networks that don't carry multicast. Haldir then sends adverts only " +
+			"to these addresses and ignores adverts from any other.\n\n" +
+			"List every node's own address on `interface`. Each node skips its own entry, so the same list works " +
+			"everywhere. You need at least one peer for each address family in `addresses`, and you can't mix " +
+			"link-local IPv6 peers with other IPv6 peers. Default: none, so adverts are multicast.",
 	},
 	key{
 		name:   "min_ttl",
@@ -205,8 +221,9 @@ var vrrpKeys = newSection("[[vrrp]]",
 		sample: "255",
 		ptr:    ptrOf(func(v *config.VRRP) *uint8 { return &v.MinTTL }),
 		with:   `peers = ["192.0.2.1", "192.0.2.2"]`,
-		help: "The lowest TTL or hop limit of adverts and messages that is accepted from a peer. Peers send 255, " +
-			"and each router on the way subtracts one, so 255 accepts only peers on this network. Only with `peers`.",
+		help: "Ignores adverts and messages from a peer if their TTL or hop limit is below this value. Peers send " +
+			"with 255 and every router on the path subtracts one, so 255 only accepts peers on the local network. " +
+			"Requires `peers`.",
 	},
 	key{
 		name:   "vmac",
@@ -214,9 +231,10 @@ var vrrpKeys = newSection("[[vrrp]]",
 		preset: "false",
 		traits: omitEmpty,
 		ptr:    ptrOf(func(v *config.VRRP) *bool { return &v.VMAC }),
-		help: "Whether the addresses have the virtual MAC address of VRRP, 00:00:5e:00:01:VRID " +
-			"or 00:00:5e:00:02:VRID for IPv6. It moves with them, so hosts never have to learn a new one, " +
-			"but the switches have to permit that (docs/vrrp.md). It is the same on all nodes. Not with `peers`.",
+		help: "Gives the VIPs the VRRP virtual MAC address, which is 00:00:5e:00:01:VRID for IPv4 and " +
+			"00:00:5e:00:02:VRID for IPv6. The MAC address moves with the VIPs, so other hosts never have to learn a " +
+			"new one, but your switches must allow it to move (see docs/vrrp.md). Use the same value on all nodes. " +
+			"You can't combine it with `peers`.",
 	},
 	key{
 		name:   "without_carrier",
@@ -224,10 +242,10 @@ var vrrpKeys = newSection("[[vrrp]]",
 		preset: "false",
 		traits: omitEmpty | addedLater,
 		ptr:    ptrOf(func(v *config.VRRP) *bool { return &v.WithoutCarrier }),
-		help: "Whether a node keeps running while the interface has no carrier. " +
-			"Use this for a direct cable between the nodes, with the addresses on other interfaces: " +
-			"when one node is switched off, the other one loses its carrier too, and would give up the addresses. " +
-			"If the cable breaks, both nodes become master, so track the other interfaces too.",
+		help: "Keeps the virtual router running when `interface` loses its carrier. Turn it on if the adverts use " +
+			"a direct cable between the nodes and the VIPs are on other interfaces. Otherwise, powering off one node " +
+			"takes the link down on the survivor, which would then give up the VIPs. The catch is that both nodes " +
+			"become master if the cable breaks, so track the other interfaces as well.",
 	},
 	key{
 		name:   "obey_firewall",
@@ -235,9 +253,10 @@ var vrrpKeys = newSection("[[vrrp]]",
 		preset: "false",
 		traits: omitEmpty | addedLater,
 		ptr:    ptrOf(func(v *config.VRRP) *bool { return &v.ObeyFirewall }),
-		help: "Whether this node ignores adverts that its own firewall drops. " +
-			"By default they count, because a node that misses the adverts of the master becomes a second one. " +
-			"It also stops a master from sending its adverts past that firewall during a reload of the rules.",
+		help: "Makes this node ignore adverts that its own firewall drops. Turn it on if the firewall separates " +
+			"the nodes on purpose. By default, haldir acts on those adverts anyway, because a node that can't hear " +
+			"the master would become a second master. This setting also stops a master from sending its adverts past " +
+			"its firewall while the rules are being reloaded.",
 	},
 	key{
 		name:  "garp",
@@ -253,8 +272,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 		parts:  valueOf(func(v *config.VRRP) any { return v.Track }),
 		sample: "[{ check = { port = 80 } }]",
 		form:   "a list of trackers",
-		help: "The conditions under which this node may be master, such as a proxy that answers. " +
-			"The next section describes their keys.",
+		help: "The conditions a node must meet to be master, such as having a proxy that responds. The Trackers " +
+			"section describes what you can put in each entry.",
 	},
 	key{
 		name:   "keep_if_all_down",
@@ -263,8 +282,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 		traits: omitEmpty | addedLater,
 		ptr:    ptrOf(func(v *config.VRRP) *bool { return &v.KeepIfAllDown }),
 		with:   "track = [{ check = { port = 80 } }]",
-		help: "Whether the last master keeps the addresses while trackers without a weight are down on every node. " +
-			"By default no node has them then. It is the same on all nodes.",
+		help: "Leaves the VIPs on the last master when unweighted trackers are down on every node. Without it, no " +
+			"node holds the VIPs until one recovers. Use the same value on all nodes.",
 	},
 	key{
 		name:   "linger",
@@ -273,11 +292,10 @@ var vrrpKeys = newSection("[[vrrp]]",
 		sample: `"30s"`,
 		traits: omitEmpty | omitPreset | addedLater,
 		ptr:    ptrOf(func(v *config.VRRP) *time.Duration { return &v.Linger }),
-		help: "How long open TCP connections may finish on the old master after a handover, " +
-			"while new ones go to the new " +
-			"master (docs/connections.md). The nodes have to be on one Ethernet segment. " +
-			"Not with `units`, `move` or a " +
-			"tracker with `leader`.",
+		help: "How long the old master keeps serving its open TCP connections after a handover, while new " +
+			"connections go to the new master. Set it so that planned work doesn't cut off clients (see " +
+			"docs/connections.md). The nodes must be on the same Ethernet segment, and you can't combine it with " +
+			"`units`, `move` or a `leader` tracker.",
 	},
 	key{
 		name:   "max_pause",
@@ -287,11 +305,12 @@ var vrrpKeys = newSection("[[vrrp]]",
 		traits: omitEmpty | omitPreset | addedLater,
 		ptr:    ptrOf(func(v *config.VRRP) *time.Duration { return &v.MaxPause }),
 		with:   `linger = "30s"`,
-		help: "How long the master may be frozen or cut off, as by a snapshot, without losing its open TCP connections " +
-			"(docs/connections.md). New connections still go to the backup after the usual time. " +
-			"After a real crash, open ones get their reset later. " +
-			"A second loss of carrier within a minute counts as a flapping link and isn't covered. " +
-			"`linger` must be longer than this.",
+		help: "Keeps the master's open TCP connections alive if it freezes or is cut off for up to this long, as " +
+			"happens during a VM snapshot (see docs/connections.md). The backup still takes over new connections " +
+			"after the usual timeout. The downside is that after a real crash, clients wait longer for their open " +
+			"connections to be reset.\n\n" +
+			"`linger` must be set to a longer time than this. If the link loses its carrier twice within a minute, " +
+			"it counts as flapping and the second loss isn't covered.",
 	},
 	key{
 		name:   "units",
@@ -299,9 +318,10 @@ var vrrpKeys = newSection("[[vrrp]]",
 		traits: omitEmpty | addedLater,
 		sample: `["wg-quick@wg0.service"]`,
 		value:  valueOf(func(v *config.VRRP) any { return v.Units }),
-		form:   "a list of names of systemd units",
-		help: "Units of systemd that run only on the master. They start in this order when it has the addresses, " +
-			"and stop before a handover. Disable them, so that systemd does not start them at boot.",
+		form:   "a list of systemd unit names",
+		help: "The systemd units to run only on the master. Haldir starts them in the order listed once the node " +
+			"holds the VIPs, and stops them before a handover. Disable the units so that systemd doesn't also start " +
+			"them at boot.",
 	},
 	key{
 		name:   "move",
@@ -318,7 +338,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 )
 
 // commandForm is the type of a program in the reference.
-const commandForm = "a list: " + commandLegal
+const commandForm = "a list with the absolute path of a script, followed by its arguments"
 
 var moveKeys = newSection("[vrrp.move]",
 	key{
@@ -327,8 +347,9 @@ var moveKeys = newSection("[vrrp.move]",
 		traits: mandatory | sensitive,
 		sample: `["/usr/local/bin/take-address"]`,
 		form:   commandForm,
-		help: "The program that makes the cloud send the addresses to this node. The master runs it again after 1, " +
-			"2, 4 ... 60 s until it succeeds, so it must not matter how often it runs.",
+		help: "The script that tells the cloud to deliver the addresses to this node. If it fails, the master " +
+			"retries after 1, 2, 4 seconds and so on, up to 60 seconds apart, until it succeeds. It must therefore " +
+			"be safe to run repeatedly.",
 	},
 	key{
 		name:   "here",
@@ -336,15 +357,17 @@ var moveKeys = newSection("[vrrp.move]",
 		traits: sensitive,
 		sample: `["/usr/local/bin/address-is-here"]`,
 		form:   commandForm,
-		help: "The program that finds out whether the master still has the addresses, once a minute: " +
-			"status 0 means yes, 1 no, and any other unknown. Default: none.",
+		help: "A script that the master runs once a minute to confirm that the cloud still delivers the addresses " +
+			"to it. Exit with 0 for yes and 1 for no. Any other exit status means that the script couldn't tell. " +
+			"Default: none.",
 	},
 	key{
 		name:   "addresses",
 		kind:   custom(movedLegal),
 		sample: `["203.0.113.10"]`,
-		form:   "a list of addresses without prefix length",
-		help:   "The addresses that clients use. Default: those of the virtual router.",
+		form:   "a list of IP addresses without a prefix length",
+		help: "The addresses that clients connect to. Set this if they differ from the VIPs on the interface. " +
+			"Default: the virtual router's addresses.",
 	},
 	key{
 		name:   "user",
@@ -352,7 +375,8 @@ var moveKeys = newSection("[vrrp.move]",
 		preset: `"nobody"`,
 		sample: `"root"`,
 		ptr:    ptrOf(func(m *config.Move) *string { return &m.User }),
-		help:   "The user that runs the programs. haldir refuses programs that anybody but root can change.",
+		help: "The user that `take` and `here` run as. Haldir refuses to run a script that anyone other than root " +
+			"can modify.",
 	},
 	key{
 		name:   "timeout",
@@ -360,7 +384,7 @@ var moveKeys = newSection("[vrrp.move]",
 		preset: `"10s"`,
 		sample: `"30s"`,
 		ptr:    ptrOf(func(m *config.Move) *time.Duration { return &m.Timeout }),
-		help:   "After this time a program is killed with its children.",
+		help:   "How long `take` or `here` may run before haldir kills the script and its child processes.",
 	},
 )
 
@@ -371,8 +395,9 @@ var garpKeys = newSection("[vrrp.garp]",
 		preset: "5",
 		sample: "10",
 		ptr:    ptrOf(func(g *config.GARP) *int { return &g.Burst }),
-		help: "The number of frames for each address; with ARP, as many requests and as many replies. " +
-			"The first is repeated after 20 ms, when the previous master has removed the address.",
+		help: "How many announcements a new master sends for each VIP. With ARP, each announcement is one request " +
+			"and one reply. The first announcement is also repeated after 20 ms, by which time the old master has " +
+			"removed the VIP.",
 	},
 	key{
 		name:   "spacing",
@@ -380,8 +405,8 @@ var garpKeys = newSection("[vrrp.garp]",
 		preset: `"300ms"`,
 		sample: `"500ms"`,
 		ptr:    ptrOf(func(g *config.GARP) *time.Duration { return &g.Spacing }),
-		help: "The time between the frames of a burst. " +
-			"Linux hosts ignore a change within a second of the last one, so a burst should take longer than that.",
+		help: "The gap between the announcements in a burst. Keep the whole burst longer than a second, because " +
+			"Linux hosts ignore a change that comes within a second of the previous one.",
 	},
 	key{
 		name:   "again",
@@ -389,7 +414,8 @@ var garpKeys = newSection("[vrrp.garp]",
 		preset: `"5s"`,
 		sample: `"10s"`,
 		ptr:    ptrOf(func(g *config.GARP) *time.Duration { return &g.Again }),
-		help:   "The time from the first burst to a second one.",
+		help: "How long after the first burst of announcements a new master sends a second one, for switches and " +
+			"hosts that weren't ready for the first.",
 	},
 	key{
 		name:   "refresh",
@@ -397,7 +423,7 @@ var garpKeys = newSection("[vrrp.garp]",
 		preset: `"1m"`,
 		sample: `"10s"`,
 		ptr:    ptrOf(func(g *config.GARP) *time.Duration { return &g.Refresh }),
-		help:   "The time between single announcements after the bursts.",
+		help:   "How often the master repeats a single announcement once the bursts are over.",
 	},
 )
 
@@ -408,7 +434,7 @@ var syncGroupKeys = newSection("[[sync_group]]",
 		traits: mandatory,
 		sample: `"inside-out"`,
 		ptr:    ptrOf(func(g *config.SyncGroup) *string { return &g.Name }),
-		help:   "The name of the group in the status, the log and notifications.",
+		help:   "Identifies the sync group in the status, in logs and in notifications.",
 	},
 	key{
 		name:   "members",
@@ -416,9 +442,10 @@ var syncGroupKeys = newSection("[[sync_group]]",
 		traits: mandatory,
 		sample: `["edge", "inside"]`,
 		value:  valueOf(func(g *config.SyncGroup) any { return slices.Sorted(slices.Values(g.Members)) }),
-		form:   "a list of names of [[vrrp]] blocks",
-		help: "The virtual routers that move together. They have the same nodes, " +
-			"preferably in the same order of priority. If two masters meet, the member whose name sorts first decides.",
+		form:   "a list of [[vrrp]] names",
+		help: "The virtual routers that move together. They must all run on the same nodes, and should rank those " +
+			"nodes in the same order of priority. If two nodes are both master, the election of the member whose " +
+			"name sorts first settles it for the whole group.",
 	},
 	key{
 		name:   "track",
@@ -428,7 +455,8 @@ var syncGroupKeys = newSection("[[sync_group]]",
 		value:  valueOf(func(g *config.SyncGroup) any { return canonicalTrack(g.Track) }),
 		parts:  valueOf(func(g *config.SyncGroup) any { return g.Track }),
 		form:   "a list of trackers, as in [[vrrp]]",
-		help:   "Trackers for all members. The trackers of each member also apply to the whole group.",
+		help: "Trackers that apply to every member of the group. A tracker that you set on one member affects the " +
+			"whole group too.",
 	},
 	key{
 		name:   "notify",

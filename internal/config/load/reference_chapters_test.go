@@ -32,59 +32,67 @@ const trackHeader = "[[vrrp.track]]"
 func chapters() []chapter {
 	beforeChecks := []chapter{
 		chapterOf(vrrpKeys, "Virtual routers",
-			"Each [[vrrp]] block has addresses that move together between the nodes: IPv4, IPv6 or both. "+
-				"Each family is a virtual router of its own; that of IPv6 is called NAME/ipv6. See docs/vrrp.md."),
+			"Each [[vrrp]] block defines a set of VIPs that fail over together, and the election that decides which "+
+				"node holds them. A block can have IPv4 addresses, IPv6 addresses or both. Each family runs as a "+
+				"separate virtual router, and the IPv6 one is called `NAME/ipv6`. See docs/vrrp.md."),
 		{
 			title:  "Trackers",
 			header: trackHeader,
 			keys:   trackerKeys(),
-			intro: "Each element of the list `track` watches one thing, and has one of the keys `check`, `process`, " +
-				"`interface`, `script`, `file`, `gateway` and `service`. " +
-				"While a tracker without a weight is down, the node is not eligible, and a master hands over. " +
-				"See docs/tracking.md.",
+			intro: "A tracker ties a node's eligibility to something it depends on. While an unweighted tracker is " +
+				"down, the node can't become master, and hands over if it already is. Each entry in `track` watches " +
+				"one thing, which you choose with `check`, `process`, `interface`, `script`, `file`, `gateway` or " +
+				"`service`. See docs/tracking.md.",
 		},
-		chapterOf(garpKeys, "Announcements",
-			"[vrrp.garp] sets how a new master announces the addresses: by gratuitous ARP, "+
-				"and for IPv6 by unsolicited neighbour advertisements."),
-		chapterOf(moveKeys, "Addresses in a cloud",
-			"[vrrp.move] is for addresses that only the API of a cloud can move. See docs/clouds.md."),
-		chapterOf(vrrpNotifyKeys, "Notifications of a virtual router",
-			"[vrrp.notify] has programs and webhooks that run when the virtual router changes its state. "+
-				"A takeover does not wait for them. "+
-				"haldir runs one at a time, and skips all waiting ones but the last. See docs/notify.md."),
+		chapterOf(garpKeys, "Gratuitous ARP",
+			"A new master announces its VIPs so that other hosts start sending traffic to it. It uses gratuitous "+
+				"ARP for IPv4 and unsolicited neighbor advertisements for IPv6, and [vrrp.garp] controls the timing "+
+				"of both."),
+		chapterOf(moveKeys, "Cloud addresses",
+			"Use [vrrp.move] for addresses that can only be moved through a cloud provider's API. You supply the "+
+				"scripts that call the API. See docs/clouds.md."),
+		chapterOf(vrrpNotifyKeys, "Virtual router notifications",
+			"[vrrp.notify] runs scripts or calls webhooks when the virtual router changes state. A takeover never "+
+				"waits for these hooks. They run one at a time, and if several are queued, haldir skips all but the "+
+				"latest. See docs/notify.md."),
 		chapterOf(syncGroupKeys, "Sync groups",
-			"Each [[sync_group]] block names virtual routers that move together: one node is master of all of them."),
-		chapterOf(groupNotifyKeys, "Notifications of a sync group",
-			"[sync_group.notify] has the same hooks as [vrrp.notify], but they run once for the whole group."),
+			"A [[sync_group]] block ties virtual routers together, so that the same node is always master of all of "+
+				"them."),
+		chapterOf(groupNotifyKeys, "Sync group notifications",
+			"[sync_group.notify] takes the same hooks as [vrrp.notify], but runs them once for the whole group."),
 		chapterOf(anycastKeys, "Anycast",
-			"Each [[anycast]] block has addresses that all healthy nodes offer to the routers at the same "+
-				"time, without an election. See docs/anycast.md."),
-		chapterOf(anycastNotifyKeys, "Notifications of anycast",
-			"[anycast.notify] has programs and webhooks as in [vrrp.notify]. Each node reports only its own state."),
+			"An [[anycast]] block has no election. Instead, every healthy node offers the block's VIPs to your "+
+				"routers at the same time. See docs/anycast.md."),
+		chapterOf(anycastNotifyKeys, "Anycast notifications",
+			"The hooks in [anycast.notify] work like those in [vrrp.notify]. Each node only reports its own state."),
 		chapterOf(serviceKeys, "Services",
-			"Each [[service]] block makes the master balance connections with IPVS. "+
-				"It needs at least one real server. See docs/ipvs.md."),
-		chapterOf(realKeys, "Real servers", "Each [[service.real]] block adds a real server to the service above it."),
+			"A [[service]] block has the master load-balance connections across one or more real servers, using "+
+				"IPVS. See docs/ipvs.md."),
+		chapterOf(realKeys, "Real servers",
+			"Each [[service.real]] block adds a real server to the [[service]] that precedes it."),
 	}
 	afterChecks := []chapter{
-		chapterOf(tunnelKeys, "Tunnels", `[service.tunnel] sets how forward = "tun" encapsulates packets.`),
-		chapterOf(serviceNotifyKeys, "Notifications of a service",
-			"[service.notify] has programs and webhooks as in [vrrp.notify]. "+
-				"Both nodes run the health checks, so both run these hooks."),
-		chapterOf(connectionSyncKeys, "Connection synchronisation",
-			"With a table [connection_sync], the kernel copies the connections of IPVS between the nodes, "+
-				"so that they survive a takeover."),
+		chapterOf(tunnelKeys, "Tunnels",
+			`[service.tunnel] configures the tunnel for a service with forward = "tun".`),
+		chapterOf(serviceNotifyKeys, "Service notifications",
+			"The hooks in [service.notify] work like those in [vrrp.notify]. Both nodes run the health checks, so "+
+				"expect each notification from both."),
+		chapterOf(connectionSyncKeys, "Connection sync",
+			"Add a [connection_sync] table to have the kernel copy IPVS connections between the nodes, so that they "+
+				"survive a takeover."),
 		chapterOf(ipvsKeys, "IPVS",
-			"[ipvs] applies to all IPVS services on the node, including those that haldir doesn't manage. "+
-				"haldir restores the kernel's previous value when it stops."),
-		chapterOf(timeoutKeys, "Timeouts of IPVS",
-			"[ipvs.timeouts] applies to all IPVS services of the node. "+
-				"haldir restores the previous values when it stops."),
-		chapterOf(apiKeys, "Status page and commands", "[api] sets who can read the status."),
-		chapterOf(nodeKeys, "The name of the node",
-			"[node] is needed only if the host name is not the name in `priority`."),
-		chapterOf(marksKeys, "Firewall marks of checks",
-			"[checks] is needed only if another program uses the same firewall marks."),
+			"[ipvs] affects every IPVS service on the node, even those that haldir doesn't manage. When haldir "+
+				"stops, it restores the kernel's previous value."),
+		chapterOf(timeoutKeys, "IPVS timeouts",
+			"The timeouts in [ipvs.timeouts] affect every IPVS service on the node. When haldir stops, it restores "+
+				"the previous values."),
+		chapterOf(apiKeys, "Status page and commands",
+			"[api] controls who can read the status, and where."),
+		chapterOf(nodeKeys, "Node name",
+			"You only need [node] if this node's hostname differs from the name you gave it in `priority`."),
+		chapterOf(marksKeys, "Firewall marks for health checks",
+			"You only need [checks] if other software on the node uses the same firewall marks as haldir's health "+
+				"checks."),
 	}
 	return slices.Concat(beforeChecks, checkChapters(), afterChecks)
 }
@@ -101,23 +109,24 @@ func trackerKeys() []key {
 	return []key{
 		{
 			name:   "check",
-			kind:   custom("a table with the keys of [service.check], except for via and the timing"),
+			kind:   custom("a table of [service.check] settings, except `via` and the timing settings"),
 			sample: `{ type = "http", port = 80, path = "/healthz" }`,
-			help: "Up if a server on this machine passes a health check. The check needs a port. " +
-				"With the additional key `address` it goes to another machine instead of 127.0.0.1.",
+			help: "Runs a health check against a server on this node, and is up while the check passes. You must " +
+				"set `port` if the check type uses one. The check goes to 127.0.0.1 unless you add an `address` to " +
+				"probe another host.",
 		},
 		{
 			name:   "process",
-			kind:   custom("the name of a program, without its path"),
+			kind:   custom("a process name, without a path"),
 			sample: `"haproxy"`,
-			help:   "Up if a process with this name runs on this machine.",
+			help:   "Tracks a process on this node by name, and is up while that process is running.",
 		},
 		{
 			name:   "arguments",
-			kind:   custom("words, separated by single spaces"),
+			kind:   custom("words separated by single spaces"),
 			sample: `"-u bind"`,
 			with:   process,
-			help:   "With `process`: counts only processes that have these words in their command line.",
+			help:   "Narrows a `process` tracker to processes whose command line contains these words.",
 		},
 		{
 			name:   "at_least",
@@ -125,14 +134,15 @@ func trackerKeys() []key {
 			preset: "1",
 			sample: "4",
 			with:   process,
-			help:   "With `process`: how many such processes must run.",
+			help:   "How many matching processes must be running for a `process` tracker to be up.",
 		},
 		{
 			name:   "interface",
 			kind:   custom(interfaceLegal),
 			sample: `"eth1"`,
-			help: "Up if this interface is up and has a carrier. The router's own interface is always tracked. " +
-				"With `gateway` and by = \"arp\": the interface on which to ask.",
+			help: "Tracks a network interface, and is up while that interface is up and has a carrier. You don't " +
+				"need this for the virtual router's own interface, which is always tracked. In a `gateway` tracker " +
+				`with by = "arp", this setting instead names the interface to send the requests on.`,
 		},
 		{
 			name:   "down_delay",
@@ -140,7 +150,8 @@ func trackerKeys() []key {
 			preset: `"0s"`,
 			sample: `"500ms"`,
 			with:   link,
-			help:   "With `interface`: how long the link must be down before the tracker is.",
+			help: "How long the link must stay down before an `interface` tracker goes down. Set it to ride out " +
+				"brief drops.",
 		},
 		{
 			name:   "up_delay",
@@ -148,14 +159,15 @@ func trackerKeys() []key {
 			preset: `"0s"`,
 			sample: `"2s"`,
 			with:   link,
-			help:   "With `interface`: how long the link must be up before the tracker is.",
+			help:   "How long the link must stay up before an `interface` tracker comes back up.",
 		},
 		{
 			name:   "script",
 			kind:   custom(commandForm),
 			sample: `["/usr/local/bin/uplink"]`,
-			help: "Up if this program exits with status 0. After the timeout it is killed with its children. " +
-				"haldir refuses a program that anybody but root can change.",
+			help: "Runs a script, and is up while it exits with status 0. If the script exceeds `timeout`, haldir " +
+				"kills it and its child processes. Haldir refuses to run a script that anyone other than root can " +
+				"modify.",
 		},
 		{
 			name:   "user",
@@ -163,30 +175,36 @@ func trackerKeys() []key {
 			preset: `"nobody"`,
 			sample: `"root"`,
 			with:   program,
-			help:   "With `script`: the user that runs the program.",
+			help:   "The user that a `script` tracker runs as.",
 		},
-		{name: "file", kind: custom("an absolute path"), sample: `"/etc/haldir/ready"`, help: "Up if this file exists."},
+		{
+			name:   "file",
+			kind:   custom("an absolute path"),
+			sample: `"/etc/haldir/ready"`,
+			help:   "Tracks a file, and is up while that file exists. Use `up_when` to invert this.",
+		},
 		{
 			name:   "up_when",
 			kind:   oneOf(healthcheck.FileStates()),
 			preset: `"present"`,
 			sample: `"absent"`,
 			with:   file,
-			help:   "With `file`: whether the tracker is up while the file is present or absent.",
+			help:   "Whether a `file` tracker is up while its file is \"present\" or while it's \"absent\".",
 		},
 		{
 			name:   "number",
 			kind:   boolean{},
 			preset: "false",
 			with:   `file = "/run/haldir/shift"`,
-			help: "With `file`: whether the file has a number from -254 to 254, which is added to the priority. " +
-				"-254 makes the node not eligible. A missing or empty file counts as 0.",
+			help: "Makes a `file` tracker read a number from -254 to 254 from its file and add it to the node's " +
+				"priority. A value of -254 makes the node ineligible to be master. A missing or empty file counts as " +
+				"0.",
 		},
 		{
 			name:   "gateway",
 			kind:   custom("an IPv4 or IPv6 address"),
 			sample: `"192.0.2.254"`,
-			help:   "Up if this address answers.",
+			help:   "Probes another host, such as your default gateway, and is up while that host responds.",
 		},
 		{
 			name:   "by",
@@ -194,76 +212,81 @@ func trackerKeys() []key {
 			preset: `"ping"`,
 			sample: `"arp"`,
 			with:   "gateway = \"192.0.2.254\"\ninterface = \"eth0\"",
-			help:   "With `gateway`: how to ask. \"arp\" needs `interface`, and uses neighbour discovery for IPv6.",
+			help: "How a `gateway` tracker probes its address. With \"arp\", you must also set `interface`, and " +
+				"haldir uses neighbor discovery if the address is IPv6.",
 		},
 		{
 			name:   "service",
 			kind:   custom("the name of a [[service]]"),
 			sample: `"web"`,
-			help:   "Up if this service has its quorum.",
+			help:   "Tracks one of your load-balanced services, and is up while that service has quorum.",
 		},
 		{
 			name:   "below",
 			kind:   oneOf{"quorum"},
 			preset: `"quorum"`,
 			with:   `service = "web"`,
-			help:   "With `service`: the limit below which the tracker is down.",
+			help: "The threshold below which a `service` tracker goes down. There's only one choice, so you can " +
+				"leave it out.",
 		},
 		{
 			name:   "weight",
 			kind:   integer{-track.MaxWeight, track.MaxWeight},
 			sample: "-60",
 			with:   link,
-			help: "Makes the tracker change the priority, instead of keeping the node out of the election. " +
-				"A negative weight counts while the tracker is down, a positive one while it is up. " +
-				"The result stays within 2 to 254, and a priority of 255 never changes. Not 0.",
+			help: "Makes the tracker adjust the node's priority instead of taking the node out of the election. A " +
+				"negative weight applies while the tracker is down, and a positive weight while it's up. The " +
+				"adjusted priority stays between 2 and 254, and a priority of 255 is never adjusted. The weight " +
+				"can't be 0.",
 		},
 		{
 			name:   "leader",
 			kind:   boolean{},
 			preset: "false",
 			with:   `check = { type = "http", port = 8008, path = "/primary" }`,
-			help: "Whether a check, script, file or process is meant to be up on only one node, " +
-				"such as the primary of a database. " +
-				"The other nodes then never have the addresses, and that is no problem. " +
-				"An answer such as 503 counts at once, without `fall`. Not with `weight` or keep_if_all_down.",
+			help: "Marks a `check`, `script`, `file` or `process` tracker that should only be up on one node, such " +
+				"as a test for the database primary. The other nodes then never hold the VIPs, and haldir doesn't " +
+				"report that as a problem. A definite no, such as an HTTP 503, takes effect immediately instead of " +
+				"waiting for `fall` failures. You can't combine it with `weight` or `keep_if_all_down`.",
 		},
 		{
 			name:   "name",
 			kind:   name(),
 			sample: `"uplink"`,
 			with:   program,
-			help:   "The name of the tracker in the status and the log. Default: what it tracks.",
+			help:   "Identifies the tracker in the status and in logs. Default: a description of what it tracks.",
 		},
 		{
 			name:   "every",
 			kind:   everySpan,
 			sample: `"300ms"`,
 			with:   server,
-			help: "The time between two checks. Not with `interface` and `service`. " +
-				"Default: \"2s\" for `check` and `script`, otherwise \"1s\".",
+			help: "How often the tracker runs its check. You can't set this on an `interface` or `service` " +
+				"tracker. Default: \"2s\" for `check` and `script`, and \"1s\" for the others.",
 		},
 		{
 			name:   "timeout",
 			kind:   timeoutSpan,
 			sample: `"500ms"`,
 			with:   server,
-			help: "How long a check may take. The next one does not start before it has ended. " +
-				"Default: \"1s\", or `every` if that is shorter.",
+			help: "How long the tracker waits for its check to finish. Checks never overlap, so a slow one delays " +
+				"the next. Default: \"1s\", or `every` if that's shorter.",
 		},
 		{
 			name:   "fall",
 			kind:   integer{1, 100},
 			sample: "5",
 			with:   server,
-			help:   "How many failures in a row take the tracker down. Default: 3, but 1 for `file` and `process`.",
+			help: "How many consecutive failures it takes for the tracker to go down. Default: 1 for `file` and " +
+				"`process`, and 3 for the others.",
 		},
 		{
 			name:   "rise",
 			kind:   integer{1, 100},
 			sample: "5",
 			with:   server,
-			help:   "How many successes in a row bring the tracker back. Default: 2, but 1 for `file` and `process`.",
+			help: "How many consecutive successes it takes for the tracker to come back up. Default: 1 for `file` " +
+				"and `process`, and 2 for the others.",
 		},
 	}
 }

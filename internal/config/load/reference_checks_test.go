@@ -15,365 +15,417 @@ func checkChapters() []chapter {
 	identifier := custom("a string of 1 to 63 bytes")
 	return []chapter{
 		checkChapter("Health checks",
-			"[service.check] is the health check of the real servers. "+
-				"Without it they are not checked, and always get connections. "+
-				"For several checks, write [[service.check]] before each of them. "+
-				"A check reads at most 64 KiB from a server. "+
-				"The keys below are for several types; the next sections have the others. "+
-				"See docs/healthchecks.md.",
+			"[service.check] tells haldir how to check a service's real servers. Without it, the servers aren't "+
+				"checked and always get connections. To run several checks, give each one its own [[service.check]] "+
+				"header. A check never reads more than 64 KiB from a server. See docs/healthchecks.md.\n\n"+
+				"The settings in this section are shared by several check types. The sections that follow cover the "+
+				"type-specific ones.",
 			nil,
 			key{
 				name:   "type",
 				kind:   oneOf(checkTypes()),
 				preset: `"tcp"`,
 				sample: `"http"`,
-				help: `The protocol of the check. "tcp" passes if the server accepts a connection. ` +
-					`"ping" only shows that the machine is up. ` +
-					`"redis" sends PING, and passes on PONG, ` +
-					`or if the server requires a password or denies the command.`,
+				help: `The kind of check to run. "tcp" passes if the server accepts a connection, and "ping" only ` +
+					`proves that the host is up. "redis" sends PING and passes on PONG, or if the server asks for a ` +
+					"password or denies the command. The other types have their own sections below.",
 			},
 			key{
 				name:   "port",
 				kind:   integer{1, 65535},
 				sample: "8080",
-				help:   "The port that is checked. Required with the type agent. Default: the port of the real server.",
+				help: `The port to check, if it isn't the one that clients use. An "agent" check requires it. ` +
+					"Default: the real server's port.",
 			},
-			key{name: "every", kind: everySpan, preset: `"2s"`, sample: `"5s"`, help: "The time between two checks."},
+			key{
+				name:   "every",
+				kind:   everySpan,
+				preset: `"2s"`,
+				sample: `"5s"`,
+				help: "How often each real server is checked. A shorter time detects failures sooner, but puts " +
+					"more load on the servers.",
+			},
 			key{
 				name:   "timeout",
 				kind:   timeoutSpan,
 				sample: `"500ms"`,
-				help: "How long a check may take. The next one does not start before it has ended. " +
-					"Default: \"1s\", or `every` if that is shorter.",
+				help: "How long haldir waits for a health check to finish. Checks of one server never overlap, so " +
+					"a slow one delays the next. Default: \"1s\", or `every` if that's shorter.",
 			},
 			key{
 				name:   "fall",
 				kind:   integer{1, 100},
 				preset: "3",
 				sample: "5",
-				help:   "How many failures in a row remove a real server.",
+				help:   "How many consecutive failures it takes to mark a real server down.",
 			},
 			key{
 				name:   "rise",
 				kind:   integer{1, 100},
 				preset: "2",
 				sample: "5",
-				help:   "How many successes in a row bring a real server back. After the start, one success is enough.",
+				help: "How many consecutive successes it takes to mark a real server up again. When haldir has " +
+					"just started, one success is enough.",
 			},
 			key{
 				name:   "every_doubt",
 				kind:   everySpan,
 				sample: `"500ms"`,
-				help: "The time between two checks while the latest results differ from the status of the server. " +
-					"Default: `timeout` or a quarter of `every`, whichever is longer.",
+				help: "Replaces `every` while the latest results contradict the server's state, for example after " +
+					"a healthy server's first failure, so that haldir can confirm the change sooner. Default: " +
+					"`timeout` or a quarter of `every`, whichever is longer.",
 			},
 			key{
 				name:   "every_down",
 				kind:   everySpan,
 				sample: `"10s"`,
-				help:   "The time between two checks while the real server is down. Default: twice `every`.",
+				help: "Replaces `every` while the real server is down. Shorten it to notice a recovery sooner. " +
+					"Default: twice `every`.",
 			},
 			key{
 				name:   "every_steady",
 				kind:   everySpan,
 				sample: `"10s"`,
-				help: "The time between two checks after ten minutes without a failure. " +
-					"Default: the same as `every`.",
+				help: "Replaces `every` once a real server has gone ten minutes without a failure. Lengthen it to " +
+					"check stable servers less often. Default: the same as `every`.",
 			},
 			key{
 				name:   "flap_damping",
 				kind:   boolean{},
 				preset: "true",
-				help: "Whether a real server that fails repeatedly needs two, " +
-					"four or eight times as many successes, from its third failure within some minutes.",
+				help: "Holds back a real server that keeps going down. From its third failure within a few " +
+					"minutes, the server needs two, four or eight times as many successes as `rise` to come back.",
 			},
 			key{
 				name:   "via",
 				kind:   oneOf{"real", "vip"},
 				preset: `"real"`,
 				sample: `"vip"`,
-				help: `"real" checks the real server's own address. ` +
-					`"vip" checks the virtual address, and IPVS forwards the check to this real server, ` +
-					`as it does for a client. The check comes from the director, ` +
-					`so it does not test the route back to clients.`,
+				help: `Which path the check takes. "real" connects straight to the real server's own address. ` +
+					`"vip" connects to the VIP and has IPVS forward the check to this real server, as it would for a ` +
+					"client, so it tests the forwarding too. The check still comes from the director, so it can't " +
+					"test the return route to your clients.",
 			},
 			key{
 				name:   "source",
-				kind:   custom("an IP address or an interface of this machine"),
+				kind:   custom("a local IP address or interface name"),
 				sample: `"eth1"`,
-				help:   "Where the checks come from. Default: the routes decide.",
+				help: "The local address or interface that checks are sent from. Default: chosen by the routing " +
+					"table.",
 			},
 			key{
 				name:   "reset_connections",
 				kind:   boolean{},
 				preset: "false",
-				help: "Whether to end connections with a reset. " +
-					"A connection that is closed leaves an entry in TIME_WAIT for a minute. " +
-					"A reset avoids that, but many servers log it. " +
-					"Use it for more than some thousand checks a second.",
+				help: "Ends each check's connection with a TCP reset. A normal close leaves an entry in TIME_WAIT " +
+					"for a minute, so turn this on if you run more than a few thousand checks a second. The downside " +
+					"is that many servers log the resets.",
 			},
 		),
 		checkChapter("TCP, UDP and agent checks",
-			`"tcp" opens a connection. "udp" sends one datagram. `+
-				`"agent" speaks the agent protocol of HAProxy: a program on the server answers up, ready, 75%, `+
-				`drain, maint, down, fail or stopped.`,
+			`A "tcp" check opens a connection, and a "udp" check sends one datagram. An "agent" check uses `+
+				"HAProxy's agent protocol, in which an agent on the server replies with `up`, `ready`, a percentage "+
+				"such as `75%`, `drain`, `maint`, `down`, `fail` or `stopped`.",
 			[]string{"tcp", "udp", "agent"},
 			key{
 				name:   "send",
 				kind:   text,
 				sample: `"PING\r\n"`,
 				with:   `expect = "PONG"`,
-				help: "Text to send. With the type tcp, only together with `expect`. " +
-					"Default: nothing; udp sends an empty datagram.",
+				help: "Text to send to the server. In a \"tcp\" check, you must also set `expect`. Default: " +
+					`nothing, so a "udp" check sends an empty datagram.`,
 			},
 			key{
 				name:   "send_hex",
 				kind:   hex,
 				sample: `"0d 0a"`,
 				with:   `expect = "PONG"`,
-				help:   "Bytes to send, instead of `send`.",
+				help:   "Bytes to send to the server. Use it instead of `send` for binary protocols.",
 			},
 			key{
 				name:   "expect",
 				kind:   text,
 				sample: `"PONG"`,
-				help: "Text that the response must contain; with udp, its first 4 KiB. " +
-					"Default: a connection is enough for tcp, and any response for udp.",
+				help: `Text that the server's response must contain. A "udp" check only searches the first 4 KiB. ` +
+					`Default: none, so "tcp" passes once it connects and "udp" passes on any response.`,
 			},
 			key{
 				name:   "expect_hex",
 				kind:   hex,
 				sample: `"0d 0a"`,
-				help:   "Bytes that the response must contain, instead of `expect`.",
+				help: "Bytes that the server's response must contain. Use it instead of `expect` for binary " +
+					"protocols.",
 			},
 			key{
 				name:   "silence_passes",
 				kind:   boolean{},
 				preset: "false",
-				help: "Whether to pass without a response, " +
-					"and fail only if the server refuses the datagram by ICMP. " +
-					"Such a check always takes the whole timeout.",
+				help: `Lets a "udp" check pass without a response, for servers that never reply. The check then ` +
+					"only fails if the server rejects the datagram with an ICMP error, and it always takes the full " +
+					"`timeout`.",
 			},
 		),
 		checkChapter("HTTP checks",
-			`"http" and "https" send one request. They do not follow redirects, and use no proxy.`,
+			`An "http" or "https" check sends a single request. It doesn't follow redirects or use a proxy.`,
 			[]string{"http", "https"},
 			key{
 				name:   "path",
 				kind:   custom(pathLegal),
 				preset: `"/"`,
 				sample: `"/healthz?full=1"`,
-				help:   "The path to request.",
+				help:   "The URL path to request.",
 			},
 			key{
 				name:   "expect",
-				kind:   custom("a table with status, body, body_regexp, headers or json"),
+				kind:   custom("a table with `status`, `body`, `body_regexp`, `headers` or `json`"),
 				preset: `{ status = ["200-299"] }`,
 				sample: `{ status = [200, "300-399"], body = "ok", json = { "db.0.up" = true } }`,
-				help: "The expected response. `status`: codes from 100 to 599, and ranges of them. " +
-					"`body`: text that the body must contain. " +
-					"body_regexp: a regular expression in Go's syntax (RE2) that must match the body. " +
-					"`headers`: exact values, or \"\" for any value. " +
-					"`json`: fields of a JSON body, by paths with indices from 0, and their values: a string, " +
-					"a number, true or false.",
+				help: "The conditions that the response must meet for the check to pass:\n\n" +
+					"* `status` lists the acceptable status codes, from 100 to 599, or ranges of them.\n" +
+					"* `body` is text that the body must contain.\n" +
+					"* `body_regexp` is a regular expression in Go (RE2) syntax that the body must match.\n" +
+					"* `headers` maps header names to their exact values. Use \"\" to accept any value.\n" +
+					"* `json` maps paths in a JSON body to the string, number or boolean you expect there. Array " +
+					"indexes start at 0.",
 			},
 			key{
 				name:   "host",
-				kind:   custom("a host name, optionally with a port"),
+				kind:   custom("a hostname, with an optional port"),
 				sample: `"www.example.org"`,
-				help:   "The Host header. Default: the real server's address and port.",
+				help: "The Host header to send. Set it if the server uses name-based virtual hosts. Default: the " +
+					"real server's address and port.",
 			},
 			key{
 				name:   "method",
-				kind:   custom("any HTTP method but CONNECT"),
+				kind:   custom("any HTTP method except CONNECT"),
 				preset: `"GET"`,
 				sample: `"HEAD"`,
-				help:   "The method of the request.",
+				help:   "The HTTP method to use for the request.",
 			},
 			key{
 				name:   "headers",
 				kind:   custom("a table of strings"),
 				sample: `{ Accept = "application/json" }`,
-				help:   "More headers of the request.",
+				help:   "Extra headers to send with the request.",
 			},
-			key{name: "body", kind: text, sample: `"ping"`, with: `method = "POST"`, help: "The body of the request."},
-			key{name: "http2", kind: boolean{}, preset: "false", help: "Whether to use HTTP/2 instead of HTTP/1.1."},
+			key{
+				name:   "body",
+				kind:   text,
+				sample: `"ping"`,
+				with:   `method = "POST"`,
+				help:   "The body to send with the request.",
+			},
+			key{
+				name:   "http2",
+				kind:   boolean{},
+				preset: "false",
+				help:   "Sends the request over HTTP/2 instead of HTTP/1.1.",
+			},
 		),
-		checkChapter("Checks with TLS",
-			`"tls" makes only the handshake. `+
-				`The other types have these keys besides their own; "smtp" only with starttls = true.`,
+		checkChapter("TLS checks",
+			`A "tls" check only performs the handshake. These settings also apply to "https" and "grpcs" checks, `+
+				`and to "smtp" checks with starttls = true.`,
 			[]string{"https", "tls", "grpcs", "smtp"},
 			key{
 				name:   "sni",
-				kind:   custom("a host name"),
+				kind:   custom("a hostname"),
 				sample: `"www.example.org"`,
-				help: "The server name to request, which the certificate must contain. " +
-					"Default: `host`, or else the address that is checked, which is not sent.",
+				help: "The server name to ask for in the handshake (SNI). The server's certificate must be valid " +
+					"for this name. Default: `host` if set, or else the address being checked, which is verified but " +
+					"not sent.",
 			},
-			key{name: "skip_verify", kind: boolean{}, preset: "false", help: "Whether to accept any certificate."},
+			key{
+				name:   "skip_verify",
+				kind:   boolean{},
+				preset: "false",
+				help:   "Accepts any server certificate without verifying it.",
+			},
 			key{
 				name:   "ca",
 				kind:   pem,
 				sample: `"/etc/haldir/ca.pem"`,
-				help: "The certificate authorities to trust. Changes to this file take effect immediately. " +
-					"Without it, haldir reads the system's authorities only once after it starts, " +
-					"so run `haldir upgrade` after you add one to the system. Default: those of the system.",
+				help: "The CA certificates to verify the server against, for example those of a private CA. " +
+					"Changes to this file take effect immediately. If you leave it out, haldir reads the system's " +
+					"CAs only once after it starts, so run `haldir upgrade` after you add one to the system. " +
+					"Default: the system's CAs.",
 			},
 			key{
 				name:   "certificate",
 				kind:   pem,
 				sample: `"/etc/haldir/client.pem"`,
-				help:   "A client certificate. Changes of the file take effect at once.",
+				help: "A client certificate, for servers that require one. Changes to this file take effect " +
+					"immediately.",
 			},
 			key{
 				name:   "key",
 				kind:   pem,
 				sample: `"/etc/haldir/client.key"`,
 				with:   `certificate = "/etc/haldir/client.pem"`,
-				help:   "The key of the client certificate. Default: the file of `certificate`.",
+				help:   "The private key for the client certificate. Default: read from the `certificate` file.",
 			},
 			key{
 				name:   "min_version",
 				kind:   oneOf(healthcheck.TLSVersions()),
 				preset: `"1.2"`,
 				sample: `"1.3"`,
-				help:   "The oldest version of TLS that is accepted.",
+				help:   "The oldest TLS version that the check accepts.",
 			},
 			key{
 				name:   "expiry_warning",
 				kind:   expirySpan(),
 				sample: `"720h"`,
-				help: `How long before its certificate expires a server passes with a warning. ` +
-					`Default: "336h" (two weeks), or twice expiry_failure if that is longer.`,
+				help: "Warns you when a server's certificate expires within this time. The check still passes. " +
+					"Default: \"336h\" (two weeks), or twice `expiry_failure` if that's longer.",
 			},
 			key{
 				name:   "expiry_failure",
 				kind:   expirySpan(),
 				preset: `"0s"`,
 				sample: `"24h"`,
-				help: "How long before its certificate expires a server fails. " +
-					"An expired certificate always fails, unless skip_verify is set.",
+				help: "Fails the check when a server's certificate expires within this time. A certificate that " +
+					"has already expired always fails, unless you set `skip_verify`.",
 			},
 			key{
 				name:   "alpn",
-				kind:   custom("a list of names of protocols"),
+				kind:   custom("a list of protocol names"),
 				sample: `["imap"]`,
-				help:   "Application protocols to offer. The server must select one of them.",
+				help: "The application protocols to offer in the handshake (ALPN). The check fails unless the " +
+					"server selects one of them.",
 			},
 		),
 		checkChapter("DNS checks",
-			`"dns" passes if the server answers NOERROR with at least one record of the type.`,
+			`A "dns" check passes if the server replies with NOERROR and at least one record of the requested type.`,
 			[]string{"dns"},
 			key{
 				name:   "name",
 				kind:   custom("a domain name"),
 				sample: `"www.example.org"`,
-				help:   "The name to query. Default: the root.",
+				help:   "The domain name to look up. Default: the root zone.",
 			},
 			key{
 				name:   "record",
 				kind:   oneOf(healthcheck.DNSRecords()),
 				preset: `"SOA"`,
 				sample: `"A"`,
-				help:   "The type of record to query.",
+				help:   "The record type to ask for.",
 			},
-			key{name: "tcp", kind: boolean{}, preset: "false", help: "Whether to use TCP instead of UDP."},
+			key{
+				name:   "tcp",
+				kind:   boolean{},
+				preset: "false",
+				help:   "Sends the query over TCP instead of UDP.",
+			},
 			key{
 				name:   "expect",
 				kind:   custom("a list of strings"),
 				sample: `["192.0.2.7"]`,
 				with:   `record = "A"`,
-				help: `Records that the response must contain. Names end with a dot. ` +
-					`Write MX as "10 mail.example.org.", and for SOA the primary server. Default: any record.`,
+				help: `Records that the answer must include. End names with a dot. Write an MX record as "10 ` +
+					`mail.example.org.", and an SOA record as the name of its primary server. Default: any record ` +
+					"passes.",
 			},
 		),
 		checkChapter("gRPC checks",
-			`"grpc" uses the health protocol of gRPC, and passes on SERVING. "grpcs" does the same over TLS.`,
+			`A "grpc" check uses the gRPC health checking protocol, and passes if the server reports SERVING. A `+
+				`"grpcs" check does the same over TLS.`,
 			[]string{"grpc", "grpcs"},
 			key{
 				name:   "service",
 				kind:   text,
 				sample: `"shop.Cart"`,
-				help:   "The service to check. Default: the whole server.",
+				help:   "The gRPC service whose health you want to check. Default: the server as a whole.",
 			},
 			key{
 				name:   "host",
-				kind:   custom("a host name, optionally with a port"),
+				kind:   custom("a hostname, with an optional port"),
 				sample: `"cart.example.org"`,
-				help:   "The authority of the request. Default: the real server's address and port.",
+				help: "The authority to send with the request, which is gRPC's equivalent of the Host header. " +
+					"Default: the real server's address and port.",
 			},
 		),
-		checkChapter("SMTP checks", `"smtp" waits for the banner, and sends EHLO and QUIT.`, []string{"smtp"},
+		checkChapter("SMTP checks",
+			`An "smtp" check waits for the server's banner, then sends EHLO and QUIT.`,
+			[]string{"smtp"},
 			key{
 				name:   "helo",
-				kind:   custom("a host name"),
+				kind:   custom("a hostname"),
 				sample: `"lvs.example.org"`,
-				help:   "The name to send in EHLO. Default: the address that the check comes from.",
+				help:   "The hostname that haldir gives in its EHLO command. Default: the check's source address.",
 			},
-			key{name: "starttls", kind: boolean{}, preset: "false", help: "Whether to use STARTTLS."},
+			key{
+				name:   "starttls",
+				kind:   boolean{},
+				preset: "false",
+				help:   "Upgrades the connection with STARTTLS, which also lets you use the TLS settings above.",
+			},
 		),
 		checkChapter("Database checks",
-			`"mysql" (also for MariaDB) and "postgresql" log in without a password. `+
-				`A server that denies the login passes too, but logs every check. `+
-				`A server with too many connections fails.`,
+			`The "mysql" and "postgresql" checks try to log in without a password. Use "mysql" for MariaDB too. A `+
+				"server that denies the login still passes, although it will log every attempt. A server that has "+
+				"too many connections fails.",
 			[]string{"mysql", "postgresql"},
 			key{
 				name:   "user",
 				kind:   identifier,
 				preset: `"haldir"`,
 				sample: `"monitor"`,
-				help:   "The account in the database. It needs no privileges, and must have no password.",
+				help: "The database account to log in as. It doesn't need any privileges, but it must not have a " +
+					"password.",
 			},
 			key{
 				name:   "database",
 				kind:   identifier,
 				sample: `"postgres"`,
-				help:   "The database to connect to. Default: the one with the name of the user.",
+				help:   "The database to connect to. Default: the database named after `user`.",
 			},
 		),
 		checkChapter("File checks",
-			`"file" tests whether a file exists on the director. It is a switch for operators and scripts.`,
+			`A "file" check looks for a file on the director, which gives you or your scripts a switch for taking a `+
+				"real server in and out of service.",
 			[]string{"file"},
 			key{
 				name:   "path",
 				kind:   custom("an absolute path"),
 				traits: mandatory,
 				sample: `"/etc/haldir/drained/{address}"`,
-				help:   "The file. {address} and {port} are replaced by those of the real server.",
+				help: "The file to look for on the director. Haldir replaces `{address}` and `{port}` with the " +
+					"real server's address and port, so each server can have its own file.",
 			},
 			key{
 				name:   "up_when",
 				kind:   oneOf(healthcheck.FileStates()),
 				preset: `"absent"`,
 				sample: `"present"`,
-				help:   "Whether the real server is up while the file is absent or present.",
+				help: `Whether the real server is up while the file is "absent" or while it's "present". With the ` +
+					"default, you create the file to take the server out.",
 			},
 		),
-		checkChapter("Checks by a program",
-			`"exec" runs a program, and passes with exit status 0. `+
-				`After the timeout the program is killed with all its children.`,
+		checkChapter("Script checks",
+			`An "exec" check runs your script, and passes if it exits with status 0. If the script exceeds `+
+				"`timeout`, haldir kills it and its child processes.",
 			[]string{"exec"},
 			key{
 				name:   "command",
 				kind:   custom(commandForm),
 				traits: mandatory,
 				sample: `["/usr/local/bin/check-shop", "--full"]`,
-				help: "The program. There is no shell. " +
-					"The variables HALDIR_ADDRESS and HALDIR_PORT contain the real server.",
+				help: "The script to run, and its arguments. Haldir runs it directly, without a shell, and passes " +
+					"the real server's address and port in the environment variables HALDIR_ADDRESS and HALDIR_PORT.",
 			},
 			key{
 				name:   "user",
 				kind:   name(),
 				preset: `"nobody"`,
 				sample: `"monitor"`,
-				help:   "The user that runs the program, with all groups of that user.",
+				help:   "The user that the script runs as. The script also gets all of that user's groups.",
 			},
 			key{
 				name:   "exit_weight",
 				kind:   boolean{},
 				preset: "false",
-				help: "Whether the exit status also sets the percentage of the weight: 2 means 0 percent, " +
-					"102 means 100, and 255 means 253. 0 keeps the weight, and 1 fails.",
+				help: "Lets the script scale the real server's weight through its exit status. A status from 2 to " +
+					"255 sets the weight to that number minus 2, as a percentage of the configured weight, so 2 is " +
+					"0%, 102 is 100% and 255 is 253%. Status 0 passes without changing the weight, and 1 fails.",
 			},
 		),
 	}

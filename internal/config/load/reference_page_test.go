@@ -57,7 +57,7 @@ func referencePage(intro string) string {
 		types := e.checkTypes()
 		onlySomeTypes := len(types) > 0 && len(types) < len(checkTypes())
 		if onlySomeTypes {
-			fmt.Fprintf(&b, "- For the checks: %s\n", commaList(types))
+			fmt.Fprintf(&b, "- Check types: %s\n", commaList(types))
 		}
 		switch {
 		case e.traits.has(mandatory):
@@ -85,16 +85,31 @@ func (e entry) heading() string {
 	return heading
 }
 
+// zeroInWords says what "0s" does, where the short form in error messages doesn't fit after "for".
+var zeroInWords = map[string]string{
+	"off":                     "to turn it off",
+	"none":                    "to turn it off",
+	"never":                   "to turn it off",
+	"close them immediately":  "to close connections immediately",
+	"the value of the kernel": "to keep the kernel's value",
+}
+
 func (e entry) typeInWords() string {
 	words := func(all []string) string {
-		return "one of " + commaList(slicesx.Map(all, strconv.Quote))
+		quoted := slicesx.Map(all, strconv.Quote)
+		if len(quoted) <= 2 {
+			return strings.Join(quoted, " or ")
+		}
+		return "one of " + commaList(quoted)
 	}
 	text := e.kind.legal()
 	switch k := e.kind.(type) {
 	case boolean:
 		text = "true or false"
 	case integer:
-		text = "a whole number from " + text
+		text = "an integer from " + text
+	case span:
+		text = strings.Replace(text, ": "+k.zero, " "+cmp.Or(zeroInWords[k.zero], "for "+k.zero), 1)
 	case oneOf:
 		text = words(k)
 	case either:

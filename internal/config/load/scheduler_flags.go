@@ -20,9 +20,10 @@ var schedulerFlagsKey = key{
 	digest: "Flags",
 	value:  valueOf(func(s *config.Service) any { return s.Attributes.SchedulerFlags }),
 	with:   `scheduler = "mh"`,
-	form:   "a list of " + schedulerFlags.legal(),
-	help: "Flags of the schedulers sh and mh. sh-fallback and mh-fallback skip real servers " +
-		"that accept no connections. sh-port and mh-port include the client's port in the hash.",
+	form:   `a list of "sh-fallback", "sh-port", "mh-fallback" or "mh-port"`,
+	help: `Adjusts the hashing schedulers, "sh" and "mh". With "sh-fallback" or "mh-fallback", the scheduler skips ` +
+		`real servers that aren't accepting connections. With "sh-port" or "mh-port", it hashes the client's port as ` +
+		"well as its address.",
 }
 
 // schedulerFlags reads the flags and checks that the scheduler has them.
