@@ -17,7 +17,7 @@ var (
 	// editHeading matches the first line of keys for a table, as "# in [[vrrp]] of /etc/haldir/haldir.toml on lvs1".
 	editHeading = regexp.MustCompile(`^# in (\S+) of (/\S+) on (.*)\n`)
 	// readOnly matches commands that change nothing. Like a reader, the test repeats them until the output is right.
-	readOnly = regexp.MustCompile(`^(curl|promtool query|ip -brief|` +
+	readOnly = regexp.MustCompile(`^(curl|promtool query|ip -brief|ip route (get|show)|ss|dig|ping|conntrackd -e|` +
 		`haldir (check|status|arp|connections|doctor|events|trace|realserver (status|verify)))\b`)
 	// varying matches the parts of an output that differ between runs.
 	varying = regexp.MustCompile(`\b(` + anyMAC + `|` + anyTime + `|` + anyClientPort + `|` + anyDuration + `)\b`)
@@ -189,6 +189,18 @@ done </etc/units/$unit.service
 // server adds a machine that has systemctl, with the units of haldir and of the web servers.
 func (s *site) server(name string) host {
 	h := s.host(name)
+	h.installUnits()
+	s.Cleanup(func() {
+		if s.Failed() {
+			out, _ := h.Try("tail -n 25 /run/services.log")
+			s.Logf("%s:\n%s", name, out)
+		}
+	})
+	return h
+}
+
+func (h host) installUnits() {
+	s := h.site
 	h.Write("/usr/local/sbin/systemctl", systemctl, 0o755)
 	files := map[string]string{
 		"/etc/units/haldir.service":            testenv.Page(s, "etc/systemd/haldir.service"),
@@ -202,11 +214,4 @@ func (s *site) server(name string) host {
 	for path, text := range files {
 		h.Write(path, text, 0o644)
 	}
-	s.Cleanup(func() {
-		if s.Failed() {
-			out, _ := h.Try("tail -n 25 /run/services.log")
-			s.Logf("%s:\n%s", name, out)
-		}
-	})
-	return h
 }

@@ -22,10 +22,21 @@ const keepalivedCommand = "keepalived --dont-fork --log-console --no-syslog --us
 
 const (
 	expireTemplates = "/proc/sys/net/ipv4/vs/expire_quiescent_template"
-	keepTemplates   = "\n[ipvs]\nexpire_quiescent_template = false\n"
 	regularUser     = "192.0.2.9"
 	newUser         = "192.0.2.10"
 )
+
+// keepTemplates returns the setting from the recipe for sticky sessions.
+func keepTemplates(t *testing.T) string {
+	t.Helper()
+	for _, b := range testenv.Blocks(t, "docs/recipes.md") {
+		if strings.HasPrefix(b.Text, "[ipvs]\n") {
+			return "\n" + b.Text
+		}
+	}
+	t.Fatal("docs/recipes.md has no [ipvs] block")
+	return ""
+}
 
 // shop returns a keepalived.conf with a persistent service. New clients go to serverA unless its weight is 0.
 func shop(weightOfA int) string {
@@ -138,7 +149,7 @@ func TestSettingKeepsPersistentClientsAtWeightZero(t *testing.T) {
 	s.awaitPool(serverA, serverB)
 	s.wantServer("at first", regularUser, serverA)
 
-	s.reloadHaldir(importText(t, shop(0))+keepTemplates, "0")
+	s.reloadHaldir(importText(t, shop(0))+keepTemplates(t), "0")
 	s.awaitPool(serverB)
 	s.wantServer("with the setting", regularUser, serverA)
 	s.wantServer("with the setting", newUser, serverB)
@@ -160,12 +171,13 @@ func TestDrainWaitsForPersistentClients(t *testing.T) {
 	testenv.IPVS(t)
 	s := newShopSite(t, "haldir run")
 	s.director.Sysctl("1", "ipv4/vs/expire_quiescent_template")
-	s.director.Write(testsite.ConfigPath, importText(t, shop(2))+keepTemplates, 0o600)
+	s.director.Write(testsite.ConfigPath, importText(t, shop(2))+keepTemplates(t), 0o600)
 	s.daemon.Start()
 	s.awaitPool(serverA, serverB)
 	s.wantServer("at first", regularUser, serverA)
 
-	s.wantOutput("haldir drain --no-wait "+serverA, "it keeps 1 persistent client")
+	drain := testenv.Commands(t, "docs/recipes.md", "haldir drain")
+	s.wantOutput(strings.Replace(drain, "192.0.2.11", serverA, 1), "it keeps 1 persistent client")
 	s.wantServer("during the drain", regularUser, serverA)
 	s.wantServer("during the drain", newUser, serverB)
 	// Without the wait for its template, the drain would end after about 5 s without traffic.

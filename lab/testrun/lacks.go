@@ -94,7 +94,8 @@ func (r *runner) checkRights() error {
 
 // requiredIfStrict lists what a strict run expects of this machine, besides root and the tools.
 const requiredIfStrict = "relay,guest,keepalived,frr,bird,firewall,nginx,haproxy,systemd,unbound,redis-server," +
-	"postfix,mariadbd,postgres,pgbouncer,prometheus,chromium,curl,patroni,conntrackd,man,jq,tcpdump,arping,cpio"
+	"postfix,mariadbd,postgres,pgbouncer,prometheus,chromium,curl,patroni,conntrackd,man,jq,tcpdump,arping,cpio," +
+	"dig,openvpn,openssl,ping"
 
 // requiredHere returns the variable that keeps tests on this machine's kernel from skipping. It changes when a tool
 // is installed, so that Go does not repeat a skip from its cache.
