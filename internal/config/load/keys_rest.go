@@ -91,8 +91,9 @@ func notifyKeys(states []string) []key {
 		"peer_back": "redundancy is restored, meaning that another node could take over again",
 		"verdict": "the verdict on the first line of `haldir status` changes, for example from `OK` to `Not " +
 			"served`",
-		"quorum_lost":     "too few real servers are left to meet `quorum`, even if a sorry server stands in for them",
-		"quorum_regained": "enough real servers are back to meet `quorum` again",
+		"quorum_lost": "too few real servers are answering clients, even if a sorry server stands in for them. " +
+			"Either the service is below its `quorum`, or its servers pass their checks but none answers at the VIP",
+		"quorum_regained": "enough real servers are answering clients again",
 		"real_down":       "one of the service's real servers goes down",
 		"real_up":         "one of the service's real servers comes up",
 	}

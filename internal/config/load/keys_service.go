@@ -71,8 +71,8 @@ var serviceKeys = newSection("[[service]]",
 		sample: `"rr"`,
 		ptr:    ptrOf(func(s *config.Service) *string { return &s.Scheduler }),
 		help: `How the kernel picks a real server for each new connection. "wlc" picks the server with the fewest ` +
-			`connections relative to its weight, "rr" takes the servers in turn, and "mh" maps each client address ` +
-			"to the same server every time. For a comparison of all the schedulers, see docs/ipvs.md.",
+			`connections relative to its weight, "rr" takes the servers in turn, and "mh" keeps each client address ` +
+			"on the same server. For a comparison of all the schedulers, see docs/ipvs.md.",
 	},
 	key{
 		name:   "forward",
@@ -223,7 +223,7 @@ var serviceKeys = newSection("[[service]]",
 			return s.Pool.Sorry.String()
 		}),
 		form: `an IP address (with an optional port if you use NAT), or "local"`,
-		help: `A fallback server that gets all new connections while the service has lost quorum. Use "local" for ` +
+		help: `A fallback server that gets the new connections while the service has lost quorum. Use "local" for ` +
 			"the director itself. Healthy real servers keep the connections they already have. Haldir doesn't run " +
 			"health checks on the sorry server.",
 	},
@@ -234,7 +234,7 @@ var serviceKeys = newSection("[[service]]",
 		sample: `"drain"`,
 		ptr:    ptrOf(func(s *config.Service) *string { return &s.Pool.OnFailure }),
 		help: "What happens to a real server's existing connections when it goes down. It gets no new connections " +
-			"either way.\n\n" +
+			"in any case.\n\n" +
 			"* \"remove\" cuts them, so that clients reconnect to another server.\n" +
 			"* \"drain\" lets TCP connections continue for the time set in `drain`, unless the host has stopped " +
 			"responding altogether.\n" +

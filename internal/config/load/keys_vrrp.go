@@ -70,8 +70,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 		with:   "version = 2",
 		form:   "a string of 1 to 8 bytes, without NUL characters",
 		help: "The plain-text password for VRRPv2, which must be the same on all nodes. It guards against " +
-			"configuration mistakes, but it won't stop an attacker, because anyone on the link can read it. For " +
-			"that, use `hmac`.",
+			"configuration mistakes, but it won't stop an attacker, because anyone on the link can read it. To " +
+			"keep attackers out, replace it with `hmac`. You can't set both.",
 	},
 	key{
 		name:   "hmac",
@@ -197,9 +197,9 @@ var vrrpKeys = newSection("[[vrrp]]",
 		value:  valueOf(func(v *config.VRRP) any { return plainTexts(v.Rules) }),
 		parts:  valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Rules, config.Rule.Text) }),
 		form:   "a list of rules in `ip rule` syntax",
-		help: "Policy routing rules to install on whichever node is master. A rule can use `from` or `to`, `iif`, " +
-			"`fwmark`, `lookup`, and a `priority` from 1 to 32765. Haldir tags its rules with protocol 72 and leaves " +
-			"all others alone.",
+		help: "Policy routing rules to install on whichever node is master. Every rule needs `from` or `to`, " +
+			"`lookup`, and a `priority` from 1 to 32765. You can also use `iif` and `fwmark`. Haldir tags its rules " +
+			"with protocol 72 and leaves all others alone.",
 	},
 	key{
 		name:   "peers",

@@ -113,7 +113,7 @@ func trackerKeys() []key {
 			sample: `{ type = "http", port = 80, path = "/healthz" }`,
 			help: "Runs a health check against a server on this node, and is up while the check passes. You must " +
 				"set `port` if the check type uses one. The check goes to 127.0.0.1 unless you add an `address` to " +
-				"probe another host.",
+				"probe another host. A \"ping\" check always needs an `address`.",
 		},
 		{
 			name:   "process",
@@ -269,8 +269,8 @@ func trackerKeys() []key {
 			kind:   timeoutSpan,
 			sample: `"500ms"`,
 			with:   server,
-			help: "How long the tracker waits for its check to finish. Checks never overlap, so a slow one delays " +
-				"the next. Default: \"1s\", or `every` if that's shorter.",
+			help: "How long the tracker waits for its check to finish. The check doesn't run again until its " +
+				"previous run has ended. Default: \"1s\", or `every` if that's shorter.",
 		},
 		{
 			name:   "fall",

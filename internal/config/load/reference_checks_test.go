@@ -49,8 +49,8 @@ func checkChapters() []chapter {
 				name:   "timeout",
 				kind:   timeoutSpan,
 				sample: `"500ms"`,
-				help: "How long haldir waits for a health check to finish. Checks of one server never overlap, so " +
-					"a slow one delays the next. Default: \"1s\", or `every` if that's shorter.",
+				help: "How long haldir waits for a health check to finish. A check doesn't run again until its " +
+					"previous run has ended. Default: \"1s\", or `every` if that's shorter.",
 			},
 			key{
 				name:   "fall",
