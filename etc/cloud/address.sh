@@ -1,18 +1,19 @@
-# Read by the programs in this directory, which move addresses by the API of a cloud. See docs/clouds.md.
+# Shared code for the scripts in this directory, which move VIPs through a cloud's API. See docs/clouds.md.
 #
-# Each program defines two functions for the addresses in HALDIR_ADDRESSES: here succeeds if the cloud sends them all to
-# this node, and take makes the cloud do that. Its variables code and message are the patterns of an error's parts.
+# Each script sources this file and defines two functions that act on the VIPs in HALDIR_ADDRESSES: "here" succeeds if
+# the cloud routes all of them to this node, and "take" asks the cloud to do so. The script also sets $code and $message
+# to patterns that extract those parts of an API error.
 
 action=$1 file=$2 options=
 
-# fail ends the program. haldir shows the first line of standard error as the reason.
+# fail exits with an error. haldir reports the first line of standard error as the reason.
 fail() {
 	printf '%s\n' "$*" >&2
 	exit 2
 }
 
-# setting prints a value of the file, such as token = "abc", or else the default. A value has no characters with a
-# meaning in a configuration of curl.
+# setting prints a value from the settings file, which has lines such as token = "abc", or the default if there is none.
+# It only accepts characters that have no special meaning in a curl config.
 setting() {
 	key=$(printf '%s\n' "$1" | sed 's/\./\\./g')
 	quote="[\"']\{0,1\}"
@@ -22,9 +23,9 @@ setting() {
 	printf '%s\n' "${value:-$2}"
 }
 
-# request sends a request with the curl options in login and in its arguments, and stores the response in answer. curl
-# reads the options from standard input, because every user can see a command line. The variable options is for the command
-# line: there curl refuses an unknown option, but on standard input it would send the request without it.
+# request calls the API with the curl options in $login and its arguments, and stores the response in $answer.
+# It passes them on standard input, because any user can see a command line. $options does go on the command line,
+# where curl rejects an option it doesn't know. On standard input, curl would skip it and send the request anyway.
 request() {
 	answer=$(printf '%s\n' "$login" "$@" | curl -q -sS $options --max-time 8 -w '\n%{http_code}' -K -) || exit 2
 	status=${answer##*
@@ -37,7 +38,7 @@ request() {
 	esac
 }
 
-# part prints the part of the answer that the group of a pattern matches.
+# part prints the text in $answer that matches the pattern's capture group.
 part() { printf '%s\n' "$answer" | sed -n "s|.*$1.*|\1|p"; }
 
 case "$# $action" in

@@ -1,8 +1,12 @@
 #cloud-config
-# Makes two new machines a pair. Give both this file as user data, and the host names web1
-# and web2. Put the package on a web server of yours, and write its URL below. Change the
-# addresses and the interface. HAProxy must listen on port 80 of all addresses: add
-# /etc/haproxy/haproxy.cfg to write_files.
+# Sets up two new machines as an HAProxy pair that shares a virtual IP (VIP). Name them web1
+# and web2, and pass this file to both as user data. Before you do:
+#
+#   - Host the haldir package on your own web server, and put its URL in runcmd.
+#   - Change the interface, the peers and the VIP.
+#   - Add /etc/haproxy/haproxy.cfg to write_files, with HAProxy listening on *:80.
+#
+# In most clouds, you also need a script that moves the VIP. See docs/clouds.md.
 packages: [curl, haproxy]
 
 write_files:
@@ -13,7 +17,7 @@ write_files:
       interface = "eth0"
       router_id = 100
       priority = { web1 = 150, web2 = 100 }
-      peers = ["192.0.2.1", "192.0.2.2"]   # both machines, because clouds have no multicast
+      peers = ["192.0.2.1", "192.0.2.2"]   # list both nodes, since clouds don't support multicast
       interval = "100ms"
       addresses = ["192.0.2.100/24"]
       track = [{ check = { port = 80 }, every = "300ms" }]

@@ -1,7 +1,8 @@
-# One machine of a pair: a proxy, and haldir with the configuration in /etc/haldir/haldir.toml.
-# Use this file on both machines. docs/install.md says how to start it, and which rights are for what.
+# Runs a proxy and haldir on one node of a pair. Use this file on both nodes, replace nginx with
+# your own proxy, and put your config in /etc/haldir/haldir.toml (start from container-pair.toml).
+# See docs/install.md for the steps, and docs/reference/host.md for features that need more privileges.
 services:
-  proxy: # replace it by yours
+  proxy: # replace with your own proxy
     image: docker.io/library/nginx:stable
     container_name: proxy
     ports: ["80:80"]
@@ -14,8 +15,8 @@ services:
     network_mode: host
     cap_drop: [ALL]
     cap_add: [NET_ADMIN, NET_RAW, SYS_NICE]
-    devices: [/dev/net/tun] # for the test of the firewall
-    security_opt: [label=disable] # SELinux would deny access to the directories of the host
+    devices: [/dev/net/tun] # lets haldir test the firewall
+    security_opt: [label=disable] # or SELinux would block access to the host's directories
     volumes:
       - /etc/haldir:/etc/haldir:ro
       - /run/haldir:/run/haldir

@@ -1,18 +1,19 @@
-# Installs haldir and the pair key on a pair, one machine after the other. Run it again for
-# the next version, after a change of the configuration, or after an error.
-# The playbook, the package and the configuration are in one directory.
+# Installs haldir, your config and the pair key on both nodes, one at a time. Run it again to
+# upgrade, to apply a config change, or to retry after an error. It doesn't set up the proxy or
+# the firewall, which docs/production.md covers.
+#
+# Put the package and your config in the same directory as this playbook, then run:
 #
 #   ansible-playbook -u root -i web1,web2 playbook.yml -e package=haldir_0.11.0_amd64.deb -e config=production-pair.toml -e sandbox=yes
 #
-# config is one file for both machines. Its priorities have their host names.
-# sandbox=yes restricts haldir from its next start on; see docs/security.md#least-privilege.
-# The proxy and the firewall are yours to set up, as in docs/production.md.
+# Both nodes get the same config, so its priority setting must list both host names.
+# sandbox=yes turns on the sandbox the next time haldir starts (see docs/security.md#least-privilege).
 - name: Install haldir
   hosts: all
   become: true
   serial: 1
   tasks:
-    - name: Copy the package and the configuration
+    - name: Copy the package and the config
       ansible.builtin.copy:
         src: "{{ item }}"
         dest: /var/cache/
@@ -30,18 +31,18 @@
         disable_gpg_check: true
       when: ansible_facts.os_family == "RedHat"
 
-    - name: Look for the pair key, plain or encrypted
+    - name: Look for a plain or encrypted pair key
       ansible.builtin.find:
         paths: /etc/haldir
         patterns: [pair.key, pair.key.cred]
         file_type: any
       register: own_keys
 
-    # If a machine is unreachable, this fails: a second key would make two masters.
-    - name: Give this machine the pair key
+    # This fails if another node is unreachable, because generating a second key would lead to two masters.
+    - name: Install the pair key
       when: own_keys.matched == 0
       block:
-        - name: Read the pair key from the other machines
+        - name: Read the pair key from the other nodes
           ansible.builtin.shell: test ! -e /etc/haldir/pair.key || cat /etc/haldir/pair.key
           delegate_to: "{{ item }}"
           loop: "{{ groups.all | difference([inventory_hostname]) }}"
@@ -49,7 +50,7 @@
           changed_when: false
           no_log: true
 
-        - name: Make a pair key, in case no machine has one
+        - name: Generate a pair key in case no node has one
           ansible.builtin.command: /usr/sbin/haldir pair key
           register: new_key
           changed_when: false
@@ -62,48 +63,48 @@
             mode: "0600"
           no_log: true
 
-    - name: Check the configuration on this machine
+    - name: Check the config on this node
       ansible.builtin.command: /usr/sbin/haldir check --director --as haldir.toml /var/cache/{{ config | basename }}
       register: check
       changed_when: false
       failed_when: false
 
-    - name: Stop if this machine cannot run with it
+    - name: Stop if the check failed
       ansible.builtin.assert:
         that: check.rc == 0
         success_msg: "{{ check.stdout_lines | select('match', 'warning: ') | list or 'no warnings' }}"
         fail_msg: "{{ check.stderr_lines }}"
 
-    - name: Write the configuration
+    - name: Install the config
       ansible.builtin.copy:
         src: "/var/cache/{{ config | basename }}"
         remote_src: true
         dest: /etc/haldir/haldir.toml
         mode: preserve
 
-    - name: Put haldir into its sandbox
+    - name: Enable the sandbox
       ansible.builtin.command:
         cmd: cp -rs /usr/share/haldir/haldir.service.d /etc/systemd/system/
         creates: /etc/systemd/system/haldir.service.d/hardening.conf
       when: sandbox | default(false) | bool
 
-    - name: Start haldir, now and at each boot
+    - name: Enable and start haldir
       ansible.builtin.systemd:
         name: haldir
         daemon_reload: true
         state: started
         enabled: true
 
-    - name: Apply the configuration
+    - name: Reload the config
       ansible.builtin.command: /usr/sbin/haldir reload
       register: reload
       changed_when: "'no difference' not in reload.stdout"
 
-- name: Wait until one machine serves and the other can take over
+- name: Wait until one node is serving and the other can take over
   hosts: all
   become: true
   tasks:
-    - name: Ask for the status until all is well, for up to a minute
+    - name: Wait up to a minute for a healthy status
       ansible.builtin.shell: |
         timeout 60 sh -c 'until /usr/sbin/haldir status --check; do sleep 1; done' >/dev/null
         /usr/sbin/haldir status --check

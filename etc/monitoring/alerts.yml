@@ -1,9 +1,11 @@
-# Alerts for haldir, for rule_files in prometheus.yml. docs/metrics.md has the scrape configuration. These rules expect
-# jobs with "haldir" in their name, a label "pair" that is the same on both nodes, and a scrape at least every 30 s.
+# Prometheus alerts for haldir. Add this file to rule_files in prometheus.yml, and set up scraping as in docs/metrics.md.
+# The rules expect a job name that contains "haldir", a "pair" label with the same value on both nodes, and a scrape
+# interval of 30 s or less. If you use anycast, adjust the threshold in HaldirAnycastTooFew.
 groups:
   - name: haldir
     rules:
-      # A node in a maintenance that is not overdue, also while it is switched off. Warnings that follow from it wait.
+      # Matches a node whose maintenance isn't overdue, even while it's powered off. The rules below use this to hold
+      # back the warnings that maintenance would cause.
       - record: haldir:maintenance_planned
         expr: last_over_time(haldir_maintenance[1w]) == 1 and last_over_time(haldir_maintenance_due_timestamp_seconds[1w]) > time()
 
@@ -23,7 +25,7 @@ groups:
           summary: "{{ $labels.pair }}: no node answers Prometheus"
           description: Either both nodes are down, or Prometheus cannot reach them.
 
-      # Nodes that receive no packet of each other cannot notice this themselves.
+      # Nodes that are completely cut off from each other can't detect split brain, so count the masters here too.
       - alert: HaldirTwoMasters
         expr: |
           sum by (job, pair, router) (haldir_vrrp_state{state="master", pair!=""}) > 1
@@ -42,7 +44,7 @@ groups:
           summary: "{{ $labels.pair }}: no node offers {{ $labels.address }} to the routers"
           description: The first line of haldir status on each node has the reason.
 
-      # Replace 2 by the number of nodes that your load needs, and one more.
+      # Replace 2 with the number of nodes you need to carry your load, plus one.
       - alert: HaldirAnycastTooFew
         expr: 0 < sum by (job, pair, address) (haldir_anycast_offered) < 2 unless on (job, pair) haldir:maintenance_planned
         for: 5m
@@ -74,7 +76,7 @@ groups:
           summary: "{{ $labels.pair }}: a failure has moved {{ $labels.router }} to another node"
           description: haldir events and the log have the cause.
 
-      # That is three moves, because increase() estimates a little more than it has seen.
+      # A threshold of 2.5 means three moves, because increase() extrapolates slightly beyond what it has seen.
       - alert: HaldirFlapping
         expr: max by (job, pair, router) (increase(haldir_vrrp_unplanned_moves_total[1h])) > 2.5
         labels: {severity: warning}
@@ -110,7 +112,7 @@ groups:
           summary: "{{ $labels.pair }}: the connections of {{ $labels.instance }} do not reach the other node"
           description: A takeover would break them. haldir doctor finds firewalls that drop the connection sync.
 
-      # A table can fill within a minute, so this alert does not wait.
+      # The table can fill up within a minute, so this alert fires immediately.
       - alert: HaldirConntrackFilling
         expr: max_over_time(haldir_conntrack_entries[5m]) / haldir_conntrack_limit >= 0.8
         labels: {severity: warning}
@@ -125,7 +127,8 @@ groups:
           summary: "{{ $labels.pair }}: the {{ $labels.process }} of {{ $labels.instance }} died and was restarted"
           description: haldir events and the log have the reason.
 
-      # The backup takes over if adverts are about three intervals late. The last bucket ends at 1 s, so the limit stays below that.
+      # The backup takes over if adverts are about three intervals late. The histogram's last bucket ends at 1 s, so
+      # the threshold has to stay below that.
       - alert: HaldirLateAdverts
         expr: |
           histogram_quantile(1, sum by (job, instance, pair, le) (rate(haldir_vrrp_advert_lateness_seconds_bucket[5m])))

@@ -22,7 +22,7 @@ var examples = []string{
 	"1670bc64479aade013caa277555e208860fb0a85909a395a5e218e5b6a5d0f12",
 	"9f0f43bb8789beafbc9775782313fb60abde801e05c34cf5d9aa03d6e386f229",
 	"139357504b5b90593dd603311b00a9e13e6327f264d937b463c3097e30497f3d",
-	"9088ae2122593162f22a17dfcb8df4fc94c15ab45533ceaa6e1efe5a17dac602",
+	"97b8cb0a628d0249d146d4749ae7bf92939a13f18b9b4a5f9de1d736115b8ed0",
 }
 
 // IsExample reports whether the config at path is nothing but the package's unedited example.
