@@ -425,7 +425,7 @@ func checkChapters() []chapter {
 				preset: "false",
 				help: "Lets the script scale the real server's weight through its exit status. A status from 2 to " +
 					"255 sets the weight to that number minus 2, as a percentage of the configured weight, so 2 is " +
-					"0%, 102 is 100% and 255 is 253%. Status 0 passes without changing the weight, and 1 fails.",
+					"0%, 102 is 100% and 255 is 253%. Status 0 passes with the configured weight, and 1 fails.",
 			},
 		),
 	}
