@@ -165,9 +165,9 @@ func trackerKeys() []key {
 			name:   "script",
 			kind:   custom(commandForm),
 			sample: `["/usr/local/bin/uplink"]`,
-			help: "Runs a script, and is up while it exits with status 0. If the script exceeds `timeout`, haldir " +
-				"kills it and its child processes. Haldir refuses to run a script that anyone other than root can " +
-				"modify.",
+			help: "Runs a script. The tracker is up if the script exits with status 0. If it exceeds `timeout`, " +
+				"haldir kills it and its child processes. Haldir refuses to run a script that anyone other than " +
+				"root can modify.",
 		},
 		{
 			name:   "user",
