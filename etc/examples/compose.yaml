@@ -1,6 +1,6 @@
 # Runs a proxy and haldir on one node of a pair. Use this file on both nodes, replace nginx with
 # your own proxy, and put your config in /etc/haldir/haldir.toml (start from container-pair.toml).
-# See docs/install.md for the steps, and docs/reference/host.md for features that need more privileges.
+# See docs/install.md for the steps, and docs/reference/host.md#containers for features that need more privileges.
 services:
   proxy: # replace with your own proxy
     image: docker.io/library/nginx:stable
