@@ -67,7 +67,7 @@ func tomlBlock(tb testing.TB, blocks []testenv.Block, containing string) string 
 
 // balancingFile replaces the lines about the proxy in the quick start with the service.
 func balancingFile(tb testing.TB) string {
-	aboutTheProxy := regexp.MustCompile(`(?m)^(track|keep_if_all_down)\b.*\n(?:[ \]].*\n)*`) // track spans several lines
+	aboutTheProxy := regexp.MustCompile(`(?m)^(track|keep_if_all_down)\b.*\n`)
 	readme := testenv.Blocks(tb, "README.md")
 	quickStart := tomlBlock(tb, readme, "[[vrrp]]")
 	return aboutTheProxy.ReplaceAllString(quickStart, "") + tomlBlock(tb, readme, "[[service]]")

@@ -57,13 +57,23 @@ func (p *Plan) writeVRRP(f *file) {
 		links := slicesx.Map(p.Inner, func(name string) string { return "{ interface = " + strconv.Quote(name) + " }" })
 		f.set("track", array(links), "move the VIP if the link to the real servers fails")
 	case len(p.Ports) > 0 && !p.balances():
+		p.writeTrackers(f)
 		f.set("keep_if_all_down", "true", "keep the VIP even if the server is down on both nodes")
-		f.set("track", "[", "move the VIP if this check of the server fails")
-		for _, port := range p.Ports {
-			fmt.Fprintf(f, "  %s,\n", p.tracker(port))
-		}
-		f.WriteString("]\n")
 	}
+}
+
+// writeTrackers writes a tracker for each port of a proxy. A single one stays on one line, which is easier to replace.
+func (p *Plan) writeTrackers(f *file) {
+	trackers := slicesx.Map(p.Ports, p.tracker)
+	if len(trackers) == 1 {
+		f.set("track", array(trackers), "move the VIP if this fails")
+		return
+	}
+	f.set("track", "[", "move the VIP if one of these checks fails")
+	for _, tracker := range trackers {
+		fmt.Fprintf(f, "  %s,\n", tracker)
+	}
+	f.WriteString("]\n")
 }
 
 // tracker returns the tracker for one port of a proxy.
