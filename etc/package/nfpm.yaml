@@ -7,9 +7,9 @@ section: net
 maintainer: ${MAINTAINER}
 description: |
   Virtual IP failover (VRRP) for proxies and databases, and an LVS load balancer
-  Haldir elects a master by VRRP, holds the virtual addresses, keeps the kernel's
-  IPVS table by health checks, and sets up the real servers. Installing it starts
-  nothing: see haldir(8) and haldir.toml(5).
+  Haldir keeps a virtual IP (VIP) reachable on a pair of machines. It can also
+  balance connections with IPVS, check the real servers' health and set them up.
+  Installing it starts nothing. To get started, see haldir(8) or run haldir init.
 homepage: ${PLACE}
 license: Apache-2.0
 suggests: [ipvsadm, curl]

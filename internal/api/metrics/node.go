@@ -99,7 +99,7 @@ var nodeFamilies = []family{
 		"Number of these entries at which the kernel drops new connections.",
 		func(t *api.ConntrackStatus) float64 { return float64(t.Limit) }),
 	connectionSync.gauge("haldir_sync_missing",
-		"1 on a master whose lasting connections another node has not learned; absent without the connection sync.",
+		"1 on a master if another node hasn't learned its long-lived connections; absent without connection sync.",
 		func(s *api.SyncStatus) float64 { return boolean(len(s.Missing) > 0) }),
 	syncCounts.gauge("haldir_sync_own_entries",
 		"Entries of the connection table that began on this node. The count of all entries ends at 10,000.",
