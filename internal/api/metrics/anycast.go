@@ -20,9 +20,9 @@ func anycastAddressLabels(a *api.AddressStatus) []string { return []string{a.Add
 
 var anycastFamilies = []family{
 	offered.gauge("haldir_anycast_offered",
-		"1 while the kernel has the anycast address on its interface, for the routing daemon to announce.",
+		"1 if the anycast address is assigned to its interface, so that the routing daemon can announce it.",
 		booleanPointer),
 	anycastTrackers.gauge("haldir_anycast_tracker_up",
-		"1 while the tracker is up, 0 while it is down; absent if that is unknown.",
+		"1 if the tracker is up, 0 if it's down. Absent if its state is unknown.",
 		boolean),
 }

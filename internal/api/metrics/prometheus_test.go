@@ -52,11 +52,11 @@ func TestDashboardHasData(t *testing.T) {
 	testenv.Must(t, json.Unmarshal(data, &dashboard))
 	// By panel: the values for a pair that is well, degraded, split, dead, anycast and drained.
 	want := map[string]string{
-		"Clients":                        "[1] [1] [1] [0] [2] [2]",
-		"Redundancy":                     "[1] [0] [0] [0] [2] [0]",
-		"Nodes":                          "[1 1] [0 1] [1 1] [0 1] [1 1] [1 1]",
-		"Masters of each virtual router": "[1] [1] [2] [0] [] []",
-		"Which node has each address":    "[0 1] [-1 1] [1 1] [-1 0] [3 3] [2 3]",
+		"Clients":                            "[1] [1] [1] [0] [2] [2]",
+		"Redundancy":                         "[1] [0] [0] [0] [2] [0]",
+		"Nodes":                              "[1 1] [0 1] [1 1] [0 1] [1 1] [1 1]",
+		"Masters per virtual router":         "[1] [1] [2] [0] [] []",
+		"VIPs and anycast addresses by node": "[0 1] [-1 1] [1 1] [-1 0] [3 3] [2 3]",
 	}
 	var got string
 	defer func() { t.Log("last result: ", got) }()
