@@ -2,7 +2,10 @@ package config
 
 import (
 	"cmp"
+	"slices"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/forwarding"
 )
 
 const (
@@ -15,9 +18,9 @@ const (
 
 // CatchUp returns how long a returning node needs to get fresh health results and the connection table for a virtual
 // router. A sync group moves as one, so the services of all its members count. It's zero without the connection sync
-// or without services.
+// or without services, and if the wait could separate a VIP from its gateway.
 func (c *Config) CatchUp(v VRRP) time.Duration {
-	if c.Sync == nil {
+	if c.Sync == nil || c.mayHaveSeparateGateway() {
 		return 0
 	}
 	moving := map[string]bool{Block(v.Name): true}
@@ -41,6 +44,21 @@ func (c *Config) CatchUp(v VRRP) time.Duration {
 		}
 	}
 	return min(longest, maxCatchUp)
+}
+
+// mayHaveSeparateGateway reports whether the real servers of a "nat" service may use a gateway that doesn't move with
+// the service: its block has only one interface and no sync group, and there's another block. If one of the two waited
+// longer than the other, replies would go to the wrong node until both had moved.
+func (c *Config) mayHaveSeparateGateway() bool {
+	usesNAT := make(map[string]bool)
+	for i := range c.Services {
+		if s := &c.Services[i]; s.Forward == forwarding.NAT {
+			usesNAT[s.VRRP] = true
+		}
+	}
+	return len(c.VRRP) > 1 && slices.ContainsFunc(c.VRRP, func(v VRRP) bool {
+		return usesNAT[v.Name] && len(v.Interfaces()) == 1 && c.GroupOf(v.Name) == nil
+	})
 }
 
 // correctsWithin returns how long a check needs to correct an outdated result, in either direction. Failed checks may

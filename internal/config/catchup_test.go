@@ -3,6 +3,8 @@ package config
 import (
 	"testing"
 	"time"
+
+	"github.com/haldir-lb/haldir/internal/forwarding"
 )
 
 func TestCatchUpFollowsTheSlowestCheck(t *testing.T) {
@@ -44,5 +46,33 @@ func TestCatchUpAppliesToRoutersThatMoveSyncedServices(t *testing.T) {
 	c.Sync = nil
 	if got := c.CatchUp(VRRP{Name: "edge"}); got != 0 {
 		t.Errorf("without the sync, edge waits %v", got)
+	}
+}
+
+func TestCatchUpDoesNotSeparateAVIPFromItsGateway(t *testing.T) {
+	edge := VRRP{Name: "edge", Interface: "eth0"}
+	inside := VRRP{Name: "inside", Interface: "eth1"}
+	withGateway := VRRP{Name: "edge", Interface: "eth0", Also: []ExtraAddress{{Interface: "eth1"}}}
+	group := []SyncGroup{{Members: []string{"edge", "inside"}}}
+	tests := map[string]struct {
+		forward forwarding.Mode
+		blocks  []VRRP
+		groups  []SyncGroup
+		waits   bool
+	}{
+		"a gateway that moves on its own": {forwarding.NAT, []VRRP{edge, inside}, nil, false},
+		"a gateway in the sync group":     {forwarding.NAT, []VRRP{edge, inside}, group, true},
+		"a gateway in the same block":     {forwarding.NAT, []VRRP{withGateway, inside}, nil, true},
+		"no other block":                  {forwarding.NAT, []VRRP{edge}, nil, true},
+		"snat needs no gateway":           {forwarding.SNAT, []VRRP{edge, inside}, nil, true},
+	}
+	for name, test := range tests {
+		services := []Service{{VRRP: "edge", Forward: test.forward}, {VRRP: "inside", Forward: forwarding.DR}}
+		c := Config{Sync: &ConnectionSync{}, VRRP: test.blocks, SyncGroups: test.groups, Services: services}
+		for _, v := range test.blocks {
+			if got := c.CatchUp(v); (got > 0) != test.waits {
+				t.Errorf("%s: %s waits %v", name, v.Name, got)
+			}
+		}
 	}
 }
