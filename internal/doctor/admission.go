@@ -95,7 +95,7 @@ func (e *examination) portsByBlock() map[string]Ports {
 		for _, s := range trackedServers(e.Config, v) {
 			p := all[v.Name]
 			tracked, others := e.listenedRequests(v, s)
-			for _, r := range slices.Concat(tracked, others) {
+			for _, r := range e.decisive(slices.Concat(tracked, others)) {
 				p.add(r, e.admissionOf(r).state)
 			}
 			all[v.Name] = p
@@ -106,6 +106,24 @@ func (e *examination) portsByBlock() map[string]Ports {
 		all[s.VRRP] = e.addServicePorts(all[s.VRRP], s, obstacles)
 	}
 	return all
+}
+
+// decisive returns the requests that decide whether a port is open. A server that listens on all addresses also listens
+// on a gateway address in also, whose interface often has the port closed on purpose. Such an address therefore counts
+// only for a port that has no other.
+func (e *examination) decisive(all []request) []request {
+	main := slicesx.Filter(all, func(r request) bool { return !e.isSideAddress(r.to.Addr()) })
+	return slicesx.Filter(all, func(r request) bool {
+		samePort := func(other request) bool { return other.to.Port() == r.to.Port() }
+		return slices.Contains(main, r) || !slices.ContainsFunc(main, samePort)
+	})
+}
+
+// isSideAddress reports whether a VIP is in also, and its clients arrive on another interface than the block's own.
+func (e *examination) isSideAddress(vip netip.Addr) bool {
+	v, _ := e.blockOf(vip)
+	inAlso := slices.ContainsFunc(v.Also, func(a config.ExtraAddress) bool { return a.Prefix.Addr() == vip })
+	return inAlso && e.frontOf(v, vip) != v.Interface
 }
 
 // Listening has the endpoints at which the servers of a block listen.

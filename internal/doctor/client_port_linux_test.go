@@ -311,6 +311,20 @@ func TestBackupKnowsItsPorts(t *testing.T) {
 	}
 }
 
+func TestGatewayAddressDoesNotCloseAPort(t *testing.T) {
+	testenv.HostOnly(t)
+	w := master(t, "dr")
+	w.addCable("eth1", "198.51.100.2/24", "198.51.100.100/24")
+	w.cfg = loadConfig(t, "d1", trackerText+"also = ['198.51.100.100/24 dev eth1']\n")
+	w.listen("0.0.0.0:80")
+	w.listen("198.51.100.100:3128") // this port has no other address
+	w.nft(chain("input", "accept", "iifname eth1 meta l4proto tcp drop"))
+	want := Ports{Open: []string{"80/tcp"}, Closed: []string{"3128/tcp"}}
+	if diff := cmp.Diff(want, w.inspect().Ports["edge"], cmpopts.EquateEmpty()); diff != "" {
+		t.Errorf("the ports differ (-want +got):\n%s", diff)
+	}
+}
+
 func TestFirewallThatWasNotTestedIsNoEvidence(t *testing.T) {
 	vip := netip.MustParsePrefix("192.0.2.100/24")
 	tests := map[string]struct {
