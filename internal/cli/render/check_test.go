@@ -72,6 +72,18 @@ func checkTextOn(t *testing.T, node, text string, mayLinger bool) string {
 	return Check(cfg, elections, cfg.Services, func() bool { return mayLinger })
 }
 
+func TestTrackerEffectAllowsForKeepIfAllDown(t *testing.T) {
+	const proxy = edgeBlock + "track = [{ check = { port = 80 } }]\n"
+	for setting, want := range map[string]string{
+		"":                        "gives up the VIP while down\n",
+		"keep_if_all_down = true": "gives up the VIP while down, if another node can serve\n",
+	} {
+		if text := checkText(t, "lvs1", proxy+setting); !strings.Contains(text, want) {
+			t.Errorf("with %q, got\n%s\nwant %q", setting, text, want)
+		}
+	}
+}
+
 func TestLingerIsRecommendedOnlyWhereItCanWork(t *testing.T) {
 	for _, mayLinger := range []bool{true, false} {
 		text := checkTextOn(t, "lvs1", edgeBlock+"track = [{ check = { port = 80 } }]", mayLinger)
