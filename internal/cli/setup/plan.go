@@ -77,7 +77,7 @@ func Choose(r Request, h Host) (*Plan, error) {
 	case r.Forward != "" || r.Gateway != "":
 		err = errors.New("--forward and --gateway are for an LVS pair: list its real servers with --real")
 	default:
-		err = p.chooseProxy(h.Servers)
+		err = p.chooseProxy(h)
 	}
 	return p, err
 }

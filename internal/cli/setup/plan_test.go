@@ -191,6 +191,19 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
+func TestProxyOnIPv6OnlyCannotServeAnIPv4VIP(t *testing.T) {
+	h := testHost("nginx [::]:80")
+	h.Listeners = []facts.Listener{{Protocol: "tcp", At: h.Servers[0].At, OnlyIPv6: true}}
+	const want = "nginx listens only on [::]:80, so clients can't reach it at the VIP"
+	if _, err := Choose(request("192.0.2.100 web2"), h); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+	choose(t, "2001:db8::100 web2", h)
+
+	h.Servers = append(h.Servers, testHost("nginx 0.0.0.0:80").Servers...)
+	choose(t, "192.0.2.100 web2", h)
+}
+
 func TestKeepalivedMasterIsPointedToTheImport(t *testing.T) {
 	h := testHost()
 	h.OtherManagers = []string{"keepalived"}

@@ -21,9 +21,9 @@ const (
 func isWebPort(port uint16) bool { return port == httpPort || port == httpsPort }
 
 // chooseProxy finds the servers on this host that the VIP is for.
-func (p *Plan) chooseProxy(servers []facts.Server) (err error) {
+func (p *Plan) chooseProxy(h Host) (err error) {
 	if len(p.Ports) == 0 {
-		if p.Ports, err = proxyPorts(servers); err != nil {
+		if p.Ports, err = proxyPorts(h.Servers); err != nil {
 			return err
 		}
 	}
@@ -33,15 +33,15 @@ func (p *Plan) chooseProxy(servers []facts.Server) (err error) {
 
 	p.Programs = make(map[uint16]string)
 	for _, port := range p.Ports {
-		onPort := slicesx.Filter(servers, func(s facts.Server) bool { return s.At.Port() == port })
+		onPort := slicesx.Filter(h.Servers, func(s facts.Server) bool { return s.At.Port() == port })
 		if len(onPort) == 0 {
 			continue // it may not be installed yet, and the trial of its tracker says so
 		}
-		server, servesClients := slicesx.Find(onPort, func(s facts.Server) bool { return s.Accepts(p.VIP.Addr()) })
+		server, servesClients := slicesx.Find(onPort, func(s facts.Server) bool { return h.accepts(s, p.VIP.Addr()) })
 		if !servesClients {
 			server = onPort[0]
 		}
-		servesTracker := slices.ContainsFunc(onPort, func(s facts.Server) bool { return s.Accepts(p.loopback()) })
+		servesTracker := slices.ContainsFunc(onPort, func(s facts.Server) bool { return h.accepts(s, p.loopback()) })
 		listens := fmt.Sprintf("%s listens only on %s", cmp.Or(server.Program, "a server"), server.At)
 		fix := preflight.HowToListen(server, p.VIP.Addr())
 		switch {
@@ -56,6 +56,13 @@ func (p *Plan) chooseProxy(servers []facts.Server) (err error) {
 		p.Programs[port] = server.Program
 	}
 	return nil
+}
+
+// accepts reports whether a connection to an address reaches a server. A socket on [::] also accepts IPv4, unless it
+// has the option IPV6_V6ONLY, which nginx sets by default.
+func (h Host) accepts(s facts.Server, addr netip.Addr) bool {
+	onlyIPv6 := slices.Contains(h.Listeners, facts.Listener{Protocol: "tcp", At: s.At, OnlyIPv6: true})
+	return s.Accepts(addr) && (addr.Is6() || !onlyIPv6)
 }
 
 // proxyPorts returns the ports on which a well-known proxy serves clients, or none if there's no such proxy.
