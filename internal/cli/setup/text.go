@@ -63,6 +63,7 @@ func (p *Plan) Choices() string {
 type Site struct {
 	Path       string
 	Unwritten  bool // the operator still has to save the config and create the key
+	Occupied   bool // the operator already has a config there
 	CustomPath bool
 	CustomNode bool // this node's name isn't its host name
 }
@@ -83,6 +84,10 @@ func (r *Result) Steps(site Site) (steps []Step) {
 		configFlag = " -c " + config
 	}
 
+	if site.Occupied {
+		add("This host already has a config in " + filepath.Dir(site.Path) + ". The next steps are for a new pair and " +
+			"would replace it on both nodes. To keep it, stop here, merge the settings you want into it, and run haldir check.")
+	}
 	if site.Unwritten {
 		add("Save the config as "+site.Path+". Then create the pair key, unless you already have one:",
 			"[ -e "+key+" ] || haldir pair key > "+key)

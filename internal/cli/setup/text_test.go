@@ -2,6 +2,7 @@ package setup
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
@@ -38,6 +39,16 @@ func TestStepsRepeatUnusualFlags(t *testing.T) {
 	} {
 		if !slices.Contains(got, want) {
 			t.Errorf("%q lacks %s", got, want)
+		}
+	}
+}
+
+func TestStepsWarnBeforeTheyReplaceAConfig(t *testing.T) {
+	r := Result{Plan: choose(t, "192.0.2.100 web2", testHost())}
+	for _, occupied := range []bool{true, false} {
+		first := r.Steps(Site{Path: "/etc/haldir/haldir.toml", Unwritten: true, Occupied: occupied})[0]
+		if strings.Contains(first.What, "would replace it") != occupied {
+			t.Errorf("with Occupied %v, the first step is %q", occupied, first.What)
 		}
 	}
 }
