@@ -16,6 +16,7 @@ import (
 
 // Network finds the hosts that have addresses. apply.Host describes the methods.
 type Network interface {
+	Links(context.Context) ([]netif.Link, error)
 	Addresses(context.Context) ([]netif.PresentAddress, error)
 	Claimants(context.Context, string, []netip.Addr, time.Duration) (map[netip.Addr]string, error)
 }
@@ -37,12 +38,20 @@ func FindTaken(ctx context.Context, network Network, running, next *config.Confi
 	for _, vip := range running.VIPs() {
 		old[vip] = true
 	}
+	links, _ := network.Links(ctx)
+	dummies := make(map[string]bool)
+	for _, link := range links {
+		dummies[link.Name] = link.Dummy()
+	}
 	added := make(map[string][]Taken) // by interface
 	for _, block := range next.VRRP {
 		for i, placed := range block.Placed() {
 			vip, ifname := placed.Prefix.Addr(), placed.Interface
 			if !old[vip] && block.RunsHere() && block.Move == nil {
 				extra := i >= len(block.Addresses)
+				if extra && dummies[ifname] { // its clients arrive on the block's own interface
+					ifname = block.Interface
+				}
 				added[ifname] = append(added[ifname], Taken{Block: block.Name, Address: vip, extra: extra})
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peermsg"
@@ -14,6 +15,10 @@ import (
 
 // stations maps addresses to the MAC addresses that answer for them. This host has 192.0.2.1.
 type stations map[string]string
+
+func (stations) Links(context.Context) ([]netif.Link, error) {
+	return []netif.Link{{Name: "eth0"}, {Name: "eth1"}, {Name: "dummy0", Type: "dummy"}}, nil
+}
 
 func (stations) Addresses(context.Context) ([]netif.PresentAddress, error) {
 	own := netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.1/24")}
@@ -30,6 +35,32 @@ func (s stations) Claimants(
 		}
 	}
 	return answers, nil
+}
+
+// stationsOn is a network whose stations only answer on one interface.
+type stationsOn struct {
+	stations
+	ifname string
+}
+
+func (s stationsOn) Claimants(
+	ctx context.Context, ifname string, asked []netip.Addr, timeout time.Duration,
+) (map[netip.Addr]string, error) {
+	if ifname != s.ifname {
+		return nil, nil
+	}
+	return s.stations.Claimants(ctx, ifname, asked, timeout)
+}
+
+func TestAddressInAlsoIsLookedForWhereItsClientsAre(t *testing.T) {
+	for dev, clientsOn := range map[string]string{"": "eth0", "eth1": "eth1", "dummy0": "eth0"} {
+		next := configtest.Pair("lvs1")
+		next.VRRP[0].Also = []config.ExtraAddress{{Prefix: netip.MustParsePrefix("192.0.2.10/32"), Interface: dev}}
+		network := stationsOn{stations{"192.0.2.10": "02:00:00:00:00:0a"}, clientsOn}
+		if taken := FindTaken(t.Context(), network, configtest.Pair("lvs1"), next); len(taken) != 1 {
+			t.Errorf("with dev %q, found %v, want the host on %s", dev, taken, clientsOn)
+		}
+	}
 }
 
 func TestAddressOfAnotherHostIsNotAdded(t *testing.T) {
