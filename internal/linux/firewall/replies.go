@@ -46,11 +46,13 @@ func (b Blocker) AcceptReplies(r Replies) string {
 		return fmt.Sprintf("ufw route allow in on %s out on %s from %s port %d proto tcp", r.In, r.Out, r.From, r.Port)
 	case "firewalld": // only policies apply to forwarded packets; an earlier remedy may have created this one
 		zone, known := strings.CutPrefix(b.Zone, " --zone=")
+		// In firewalld 1.3, a policy ignores an interface that's only in a zone because that's the default one.
+		bind := fmt.Sprintf("firewall-cmd --permanent --zone=%s --add-interface=%s; ", zone, r.In)
 		if !known {
-			zone = "ANY"
+			zone, bind = "ANY", ""
 		}
 		const onPolicy = "firewall-cmd --permanent --policy=replies "
-		return "firewall-cmd --permanent --new-policy=replies || true; " + strings.Join([]string{
+		return bind + "firewall-cmd --permanent --new-policy=replies || true; " + strings.Join([]string{
 			onPolicy + "--add-ingress-zone=" + zone,
 			onPolicy + "--add-egress-zone=ANY",
 			fmt.Sprintf("%s--add-rich-rule='rule family=%s source address=%s source-port port=%d protocol=tcp accept'",
