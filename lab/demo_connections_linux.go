@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/drill/probe"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -65,6 +66,23 @@ func (d *demo) openDownloads(ctx context.Context) (open probe.Lasting, err error
 		return err
 	})
 	return open, err
+}
+
+// awaitServersUp waits until no real server is down according to the node's own checks. A backup can notice a recovery
+// later than the master, and if it took over before that, it would reset the server's connections.
+func (n *Node) awaitServersUp(ctx context.Context) error {
+	return Await(ctx, n.Name+" to find all real servers up", func(ctx context.Context) error {
+		status, err := n.Status(ctx)
+		if err != nil {
+			return err
+		}
+		for _, s := range status.Services {
+			if down, found := slicesx.Find(s.Real, api.RealStatus.UnexpectedlyDown); found {
+				return fmt.Errorf("%s of service %s is down", down.Address, s.Name)
+			}
+		}
+		return nil
+	})
 }
 
 // awaitLearned waits until the connection sync has brought the downloads to the node's kernel.
