@@ -71,11 +71,11 @@ func TestBoundsAreTheTimesOfTheManual(t *testing.T) {
 		most         time.Duration
 	}{
 		{"quick-start", recipe.takeover, "README.md", "takes over 0.36 s after a crash", 365 * ms},
-		{"quick-start", recipe.afterDeath, "docs/concepts.md", "a closed port within about a second", 1000 * ms},
+		{"quick-start", recipe.afterDeath, "docs/tracking.md", "a closed port within about a second", 1000 * ms},
 		{"ufw", recipe.takeover, production, "a takeover after 0.36 s", 365 * ms},
 		{"ufw", recipe.afterDeath, production, "a dead proxy within about a second", 1000 * ms},
 		{"ufw", recipe.afterSilence, production, "one that hangs within four", 4000 * ms},
-		{"dr", recipe.takeover, "docs/concepts.md", "3.6 s with the default interval", 3650 * ms},
+		{"dr", recipe.takeover, "docs/vrrp.md", "a takeover takes 3.6 s", 3650 * ms},
 		{"dr", recipe.afterSilence, "docs/healthchecks.md", "a dead server leaves within about five seconds", 5000 * ms},
 	} {
 		if !strings.Contains(testenv.Page(t, c.page), c.states) {
