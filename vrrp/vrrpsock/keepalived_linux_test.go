@@ -28,19 +28,13 @@ type keepalived struct {
 // another priority.
 func (h *host) startKeepalived(cfg vrrp.RouterConfig, priority uint8) *keepalived {
 	h.Helper()
-	dir := h.TempDir()
-	conf := filepath.Join(dir, "keepalived.conf")
+	conf := filepath.Join(h.TempDir(), "keepalived.conf")
 	text := keepalivedConf(cfg, priority, h.has)
 	if err := os.WriteFile(conf, text, 0o644); err != nil {
 		h.Fatal(err)
 	}
-	program := needKeepalived(h.TB)
-	process := h.ns.Start(h.TB, program,
-		"-n", "-l", "-P", "-D", // in the foreground, log to the console, only VRRP, log details
-		"-f", conf,
-		"-p", filepath.Join(dir, "pid"),
-		"-r", filepath.Join(dir, "vrrp.pid"),
-	)
+	argv := append([]string{needKeepalived(h.TB), "--log-detail"}, testenv.KeepalivedArguments(testenv.KeepalivedVRRP, conf)...)
+	process := h.ns.Start(h.TB, argv...)
 	return &keepalived{host: h, cfg: cfg, Process: process}
 }
 
