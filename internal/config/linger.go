@@ -6,8 +6,9 @@ import (
 )
 
 const (
-	// RelayTimeout is how long the takeover from a master that may only pause waits for the rules of the relay.
-	RelayTimeout = 50 * time.Millisecond
+	// RelayTimeout is the longest that a takeover with max_pause waits for the relay's rules. They normally take a few
+	// milliseconds, but a backup that's short of CPU needs far longer, and it resets connections if it doesn't wait.
+	RelayTimeout = 500 * time.Millisecond
 	// wakeTimeout is how long a node may need after a pause, until the other one hears it.
 	wakeTimeout = 500 * time.Millisecond
 )

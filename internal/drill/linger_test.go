@@ -37,13 +37,25 @@ func TestPlanForeseesTheLinger(t *testing.T) {
 	}
 }
 
-func TestPlanKnowsMaxPause(t *testing.T) {
-	block := config.VRRP{Interval: 100 * time.Millisecond, Linger: time.Minute, MaxPause: 2 * time.Second}
+func timersWithMaxPause(maxPause time.Duration) Timers {
+	block := config.VRRP{Interval: 100 * time.Millisecond, Linger: time.Minute, MaxPause: maxPause}
 	election := simulate.Outcome{Nodes: []simulate.Node{{Crash: 361 * time.Millisecond}}}
-	timers := timersOf(&config.Config{VRRP: []config.VRRP{block}}, []simulate.Outcome{election})
-	if want := 411 * time.Millisecond; timers.Crash != want {
-		t.Errorf("a crash may take %v, want %v with the wait for the rules", timers.Crash, want)
+	return timersOf(&config.Config{VRRP: []config.VRRP{block}}, []simulate.Outcome{election})
+}
+
+func TestMaxPauseAdds50msToTheBudget(t *testing.T) {
+	for maxPause, want := range map[time.Duration]time.Duration{
+		0:               361 * time.Millisecond,
+		2 * time.Second: 411 * time.Millisecond,
+	} {
+		if got := timersWithMaxPause(maxPause).Crash; got != want {
+			t.Errorf("with a max_pause of %v, a takeover may take %v, want %v", maxPause, got, want)
+		}
 	}
+}
+
+func TestPlanKnowsMaxPause(t *testing.T) {
+	timers := timersWithMaxPause(2 * time.Second)
 	for lasts, want := range map[time.Duration]string{time.Second: "unless", time.Minute: "does not know them"} {
 		p := Plan{Master: true}
 		p.predictConnections(interfaceFault, lasts, timers)

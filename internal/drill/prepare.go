@@ -118,13 +118,17 @@ func (n *Node) checkRestart(ctx context.Context, status api.Status, installed st
 	return nil
 }
 
+// relayAllowance is what the budget allows for installing the relay's rules with max_pause. It's deliberately much less
+// than config.RelayTimeout, because a drill should point out a backup that needs that long.
+const relayAllowance = 50 * time.Millisecond
+
 // timersOf returns the failover times of this node from the simulated elections.
 func timersOf(cfg *config.Config, elections []simulate.Outcome) Timers {
 	timers := Timers{Stays: map[string]bool{}, Preempts: map[string]bool{}}
 	for i, o := range elections {
 		var untilRelay time.Duration
 		if cfg.VRRP[i].PauseAfterTakeover() > 0 {
-			untilRelay = config.RelayTimeout
+			untilRelay = relayAllowance
 		}
 		for _, n := range o.Nodes {
 			if n.Node != "" && n.Node != cfg.Node {

@@ -80,9 +80,10 @@ func TestOnlyATakeoverOvertakesSlowRules(t *testing.T) {
 		takes  time.Duration
 		want   []string
 	}{
-		"handover":              {false, time.Second, []string{"1 relays", "add"}},
-		"takeover, quick rules": {true, 49 * time.Millisecond, []string{"1 relays", "add"}},
-		"takeover, slow rules":  {true, 51 * time.Millisecond, []string{"add", "1 relays"}},
+		"handover":               {false, time.Second, []string{"1 relays", "add"}},
+		"takeover, busy backup":  {true, 300 * time.Millisecond, []string{"1 relays", "add"}},
+		"takeover, just in time": {true, 499 * time.Millisecond, []string{"1 relays", "add"}},
+		"takeover, late rules":   {true, 501 * time.Millisecond, []string{"add", "1 relays"}},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -35,8 +35,8 @@ func (l *lingers) makeDue(now time.Time) {
 	}
 }
 
-// loadRelayModules prepares the kernel for max_pause. Loading the modules during a takeover would use up
-// config.RelayTimeout, so the first pause after each boot would reset connections.
+// loadRelayModules prepares the kernel for max_pause. Loading the modules during a takeover would delay it, and
+// on a slow host could use up config.RelayTimeout, so the first pause after each boot would reset connections.
 func (d *Director) loadRelayModules() {
 	coversPauses := func(v config.VRRP) bool { return v.RunsHere() && v.PauseAfterTakeover() > 0 }
 	if slices.ContainsFunc(d.index.Config.VRRP, coversPauses) {
