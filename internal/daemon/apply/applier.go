@@ -208,6 +208,10 @@ func (a *Applier) Run(ctx context.Context) error {
 	defer driftTimer.Stop()
 	watching := true // driftTimer runs, or a fingerprint is being read
 	for ctx.Err() == nil {
+		rulesChanged := a.rulesChanged
+		if a.linger.relayChange != nil {
+			rulesChanged = nil // repairs wait until the late call has returned, or they would get stuck behind it
+		}
 		select {
 		case <-ctx.Done():
 			return nil
@@ -232,7 +236,7 @@ func (a *Applier) Run(ctx context.Context) error {
 			if !a.table.suspicious(f) {
 				continue
 			}
-		case <-a.rulesChanged:
+		case <-rulesChanged:
 			if err := a.repairRules(ctx); err != nil {
 				timer.Reset(retryAfter)
 			}

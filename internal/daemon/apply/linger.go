@@ -24,7 +24,8 @@ const resetBatch = 500
 type lingerState struct {
 	relays []relay.Relay  // the relays that were last set in the kernel
 	hidden []relay.Hidden // the hidden addresses that were last set in the kernel
-	// relayChange is nil except between beginLinger and endLinger.
+	// relayChange is the call whose result hasn't been recorded yet, or nil. It only outlives an application if a
+	// takeover has stopped waiting for it.
 	relayChange *relayChange
 	// clean is true if the kernel is known to have none of these rules. A previous process may have left some.
 	clean bool
@@ -35,9 +36,12 @@ type lingerState struct {
 // beginLinger sets the rules and routes that have to exist before an address comes or goes. It removes nothing, so that
 // a takeover after a failure does not wait for it.
 func (a *Applier) beginLinger(ctx context.Context, w Work, out *Outcome) {
-	notRelayed := func(r relay.Relay) bool { return !a.linger.hasRelay(r.Address) }
-	if slices.ContainsFunc(w.Lingering.Relays, notRelayed) {
-		a.beginRelays(ctx, w.Lingering.Relays)
+	relays := w.Lingering.Relays
+	if a.linger.lacksAny(relays) && !a.linger.overtakes(relays) {
+		_ = a.finishRelays() // a late call may have added them, and if it failed, the next one reports why
+		if a.linger.lacksAny(relays) {
+			a.beginRelays(ctx, relays)
+		}
 	}
 	notHidden := func(h relay.Hidden) bool { return !a.linger.hides(h) }
 	if slices.ContainsFunc(w.Lingering.Hidden, notHidden) {
@@ -47,49 +51,74 @@ func (a *Applier) beginLinger(ctx context.Context, w Work, out *Outcome) {
 
 // relayChange is a call of Host.SetRelays in a goroutine of its own.
 type relayChange struct {
-	late    bool          // the addresses have not waited for it
+	relays  []relay.Relay
 	done    chan struct{} // closed when the next fields have the result
 	changed bool
 	err     error
 }
 
-// beginRelays sets the relays. If they are urgent and take too long, it leaves the wait to finishRelays.
+// beginRelays sets the relays. If they are urgent and take too long, it leaves the call running, and starts another
+// application when the call returns.
 func (a *Applier) beginRelays(ctx context.Context, relays []relay.Relay) {
-	change := &relayChange{done: make(chan struct{})}
+	change := &relayChange{relays: relays, done: make(chan struct{})}
 	a.linger.relayChange = change
 	var timeout <-chan time.Time
-	if slices.ContainsFunc(relays, func(r relay.Relay) bool { return r.Urgent }) {
+	if anyUrgent(relays) {
 		timeout = time.After(config.RelayTimeout)
 	}
 	go func() {
 		defer close(change.done)
-		change.changed, change.err = a.host.SetRelays(ctx, relays)
+		change.changed, change.err = a.host.SetRelays(context.WithoutCancel(ctx), relays)
 	}()
 	select {
 	case <-change.done:
 	case <-timeout:
-		change.late = true
+		a.log.Warn("the takeover did not wait for the rules of max_pause, so connections may have been reset",
+			"waited", config.RelayTimeout)
+		go func() {
+			<-change.done
+			a.Kick()
+		}()
+	}
+}
+
+func anyUrgent(relays []relay.Relay) bool {
+	return slices.ContainsFunc(relays, func(r relay.Relay) bool { return r.Urgent })
+}
+
+// overtakes reports whether a takeover has to carry on while a late call of Host.SetRelays is still running. Waiting
+// would hold up the next virtual router's VIPs, as well as announcements, which wait for the outcome after a stall.
+//
+// Once no relay is urgent, the Applier waits for the call like for any other, so a lasting hang is still noticed.
+func (l *lingerState) overtakes(relays []relay.Relay) bool {
+	if l.relayChange == nil {
+		return false
+	}
+	select {
+	case <-l.relayChange.done:
+		return false
+	default:
+		return anyUrgent(relays)
 	}
 }
 
 // finishRelays waits for the change that beginRelays has begun, if there is one.
-func (a *Applier) finishRelays(relays []relay.Relay) error {
+func (a *Applier) finishRelays() error {
 	change := a.linger.relayChange
 	if change == nil {
 		return nil
 	}
 	<-change.done
 	a.linger.relayChange = nil
-	if change.late {
-		a.log.Warn("the takeover did not wait for the rules of max_pause, so connections may have been reset",
-			"waited", config.RelayTimeout)
-	}
-	return a.recordRelays(relays, change.changed, change.err)
+	return a.recordRelays(change.relays, change.changed, change.err)
 }
 
 // endLinger resets the connections that cannot continue, and removes the rules that are no longer desired.
 func (a *Applier) endLinger(ctx context.Context, w Work, out *Outcome) {
-	relayErr := a.finishRelays(w.Lingering.Relays)
+	if a.linger.overtakes(w.Lingering.Relays) {
+		return
+	}
+	relayErr := a.finishRelays()
 	out.LingerErr = errors.Join(relayErr, out.LingerErr)
 	a.resetStranded(ctx, w)
 	err := a.setLingerRules(w)
@@ -145,6 +174,11 @@ func (a *Applier) setHidden(ctx context.Context, hidden []relay.Hidden) error {
 // hasRelay reports whether the kernel already has a relay for this address.
 func (l *lingerState) hasRelay(address netip.Addr) bool {
 	return slices.ContainsFunc(l.relays, func(r relay.Relay) bool { return r.Address == address })
+}
+
+// lacksAny reports whether the kernel has no relay yet for one of these addresses.
+func (l *lingerState) lacksAny(relays []relay.Relay) bool {
+	return slices.ContainsFunc(relays, func(r relay.Relay) bool { return !l.hasRelay(r.Address) })
 }
 
 // hides reports whether the kernel already has the rules that hide this address.

@@ -83,7 +83,7 @@ func TestOnlyATakeoverOvertakesSlowRules(t *testing.T) {
 		"handover":               {false, time.Second, []string{"1 relays", "add"}},
 		"takeover, busy backup":  {true, 300 * time.Millisecond, []string{"1 relays", "add"}},
 		"takeover, just in time": {true, 499 * time.Millisecond, []string{"1 relays", "add"}},
-		"takeover, late rules":   {true, 501 * time.Millisecond, []string{"add", "1 relays"}},
+		"takeover, late rules":   {true, 501 * time.Millisecond, []string{"add"}},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -92,6 +92,12 @@ func TestOnlyATakeoverOvertakesSlowRules(t *testing.T) {
 				f.applier.host = slowRelays{f.host, test.takes}
 				l := desired.Lingering{Relays: []relay.Relay{{Address: moving.Prefix.Addr(), Urgent: test.urgent}}}
 				f.wantChanges(withAddress, l, test.want...)
+				<-time.After(test.takes)
+				f.host.Mu.Lock()
+				defer f.host.Mu.Unlock()
+				if len(f.host.Relays) != 1 {
+					t.Errorf("in the end, the host has the relays %v, want one", f.host.Relays)
+				}
 			})
 		})
 	}
