@@ -2,7 +2,6 @@ package peermsg
 
 import (
 	"cmp"
-	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -15,8 +14,6 @@ const (
 	Every = time.Second
 	// Silence is how long a peer can go without a message before it counts as silent. This allows for one lost message.
 	Silence = 2900 * time.Millisecond
-	// lostAfter is how long a link may carry no datagram of a director that is heard on other links.
-	lostAfter = 2 * Silence
 	// forgetAfter is the time after which a silent peer is removed, unless it is expected.
 	forgetAfter = time.Hour
 	// maxPeers limits the memory that forged messages can use.
@@ -47,11 +44,11 @@ type entry struct {
 	peer     Peer // the last complete message; peer.At is zero before the first one
 
 	// These are the arrival times of datagrams.
-	since   time.Time            // the first one
-	heard   time.Time            // the last one
-	resumed time.Time            // the first one after a silence
-	onLink  time.Time            // the last one on peer.Interface
-	links   map[string]time.Time // the last one on each interface; never changed, because a Peer shares it
+	since   time.Time // the first one
+	heard   time.Time // the last one
+	resumed time.Time // the first one after a silence
+	onLink  time.Time // the last one on peer.Interface
+	links   links     // those on each interface
 
 	// These fields hold the message that is being assembled.
 	seq   uint64     // its sequence number
@@ -68,8 +65,8 @@ type Peer struct {
 	Since     time.Time  `json:"Since"` // when the first datagram of this run arrived
 	// Last is when the last datagram of this message arrived. The sender repeats one page while nothing changes.
 	Last time.Time `json:"Last"`
-	// LostInterfaces lists the interfaces on which the director was heard before, but no longer is, although it is
-	// heard on others.
+	// LostInterfaces lists the interfaces on which the other node used to be heard steadily but has fallen silent,
+	// although it's still heard on others.
 	LostInterfaces []string `json:"Lost"`
 	// LastOn has the arrival of the last datagram on each interface, and Resumed that of the first one after the director
 	// has started or been silent. Use HeardOn to read them.
@@ -102,7 +99,6 @@ func (in *Inbox) Hear(now time.Time, d Datagram) bool {
 			return false
 		}
 		e = &entry{
-			links:    make(map[string]time.Time),
 			node:     p.Node,
 			expected: in.Expects != nil && in.Expects(p.Node, d.From),
 			since:    now,
@@ -112,8 +108,7 @@ func (in *Inbox) Hear(now time.Time, d Datagram) bool {
 		}
 		in.peers[p.RunID] = e
 	}
-	e.links = maps.Clone(e.links)
-	e.links[d.Interface] = now
+	e.links.hear(now, d.Interface, e.since)
 	if d.Watched {
 		return false
 	}
@@ -123,7 +118,6 @@ func (in *Inbox) Hear(now time.Time, d Datagram) bool {
 // Restore adds the last message of a silent director, as a previous process has received it.
 func (in *Inbox) Restore(p Peer) {
 	in.peers[p.RunID] = &entry{
-		links:    make(map[string]time.Time),
 		node:     p.Node,
 		expected: in.Expects != nil && in.Expects(p.Node, p.From),
 		peer:     p,
@@ -210,18 +204,12 @@ func (e *entry) add(now time.Time, d Datagram, p page) bool {
 
 // lost returns the value of Peer.LostInterfaces. After a silence on all links, each of them gets some time to work
 // again.
-func (e *entry) lost(now time.Time) (all []string) {
+func (e *entry) lost(now time.Time) []string {
 	justResumed := e.heard.Sub(e.resumed) <= lostAfter
 	if justResumed || e.peer.Silent(now) {
 		return nil
 	}
-	for name, at := range e.links {
-		if e.heard.Sub(at) > lostAfter {
-			all = append(all, name)
-		}
-	}
-	slices.Sort(all)
-	return all
+	return e.links.lost(e.heard)
 }
 
 // makeRoom removes an entry if the inbox has no room for a new one. It removes the oldest run of the same node if that
@@ -319,7 +307,7 @@ func (in *Inbox) Peers(now time.Time) []Peer {
 	for _, e := range in.peers {
 		if !e.peer.At.IsZero() {
 			e.peer.LostInterfaces = e.lost(now)
-			e.peer.LastOn = e.links
+			e.peer.LastOn = e.links.last
 			e.peer.Resumed = e.resumed
 			list = append(list, e.peer)
 		}

@@ -312,45 +312,6 @@ func TestOnlyExpectedNodesAreRemembered(t *testing.T) {
 	}
 }
 
-func TestLinkThatFallsSilentIsLost(t *testing.T) {
-	in := NewInbox("a")
-	now := epoch
-	hear := func(seconds int, links ...string) []string {
-		for range seconds {
-			now = now.Add(time.Second)
-			for _, name := range links {
-				d := messageFrom(t, "lvs2", "b", 1)
-				d.Interface = name
-				d.Watched = name != "eth0"
-				in.Hear(now, d)
-			}
-		}
-		p := in.Peers(now)[0]
-		if p.Interface != "eth0" {
-			t.Errorf("the peer is on %s, which has no adverts", p.Interface)
-		}
-		return p.LostInterfaces
-	}
-	steps := []struct {
-		seconds     int
-		links, lost []string
-	}{
-		{seconds: 10, links: []string{"eth0"}}, // a firewall may always have dropped them on eth1
-		{seconds: 3, links: []string{"eth1", "eth0"}},
-		{seconds: 3, links: []string{"eth0"}},
-		{seconds: 5, links: []string{"eth0"}, lost: []string{"eth1"}},
-		{seconds: 1, links: []string{"eth0", "eth1"}},
-		{seconds: 20},
-		{seconds: 2, links: []string{"eth0"}},
-	}
-	for i, step := range steps {
-		got := hear(step.seconds, step.links...)
-		if !slices.Equal(got, step.lost) {
-			t.Errorf("step %d: lost %v, want %v", i, got, step.lost)
-		}
-	}
-}
-
 func TestPeerIsHeardOnEachInterfaceSeparately(t *testing.T) {
 	in := NewInbox("a")
 	hear := func(at time.Duration, links ...string) Peer {

@@ -30,6 +30,10 @@ func faults() map[string]fault {
 			change: func(*eligibility.Facts) {},
 			want:   "",
 		},
+		"one network is lost": {
+			change: func(f *eligibility.Facts) { f.Routers[0].LostInterface = "eth1" },
+			want:   "on both nodes, check the switch port and VLAN of eth1, and that the firewall accepts UDP port 9513",
+		},
 		"silent standby": {
 			change: silenceBackup,
 			want:   "check that lvs2 is up",
