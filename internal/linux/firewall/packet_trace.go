@@ -18,4 +18,6 @@ type PacketTrace struct {
 	// packet passed depend on its source or destination address, respectively. Rules for other ports do not count.
 	Blocker                 Blocker
 	BySource, ByDestination bool
+	// ByInterface is the same for rules that tell interfaces apart, other than loopback.
+	ByInterface bool
 }

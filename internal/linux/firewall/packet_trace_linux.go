@@ -1,7 +1,9 @@
 package firewall
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"io/fs"
 	"net"
@@ -68,7 +70,7 @@ func ReadTables() (t Tables, err error) {
 }
 
 // PacketTrace returns the path that a traced packet took through the firewall. Only a dropped packet has a Blocker,
-// BySource and ByDestination.
+// BySource, ByDestination and ByInterface.
 func (r Rules) PacketTrace(t nftrace.Trace) PacketTrace {
 	p := PacketTrace{Trace: t}
 	by, dropped := t.Dropped()
@@ -97,9 +99,44 @@ func (r Rules) PacketTrace(t nftrace.Trace) PacketTrace {
 			}
 			p.BySource = p.BySource || dependsOn(rule, source4At, source6At)
 			p.ByDestination = p.ByDestination || dependsOn(rule, destination4At, destination6At)
+			p.ByInterface = p.ByInterface || dependsOnInterface(rule)
 		}
 	}
 	return p
+}
+
+// interfaceKeys are the meta keys that describe the interfaces of a packet.
+var interfaceKeys = []expr.MetaKey{
+	expr.MetaKeyIIF, expr.MetaKeyIIFNAME, expr.MetaKeyIIFTYPE, expr.MetaKeyIIFGROUP,
+	expr.MetaKeyOIF, expr.MetaKeyOIFNAME, expr.MetaKeyOIFTYPE, expr.MetaKeyOIFGROUP,
+}
+
+// dependsOnInterface reports whether a rule may treat a packet differently on another interface. Nearly every firewall
+// has a rule for loopback, which doesn't count because clients never arrive there.
+func dependsOnInterface(rule []expr.Any) bool {
+	for i, e := range rule {
+		meta, ok := e.(*expr.Meta)
+		if ok && slices.Contains(interfaceKeys, meta.Key) && !comparesWithLoopback(meta.Key, rule[i+1:]) {
+			return true
+		}
+	}
+	return false
+}
+
+// comparesWithLoopback reports whether the rest of a rule starts by comparing a meta key with the loopback interface.
+func comparesWithLoopback(key expr.MetaKey, rest []expr.Any) bool {
+	if len(rest) == 0 {
+		return false
+	}
+	comparison, ok := rest[0].(*expr.Cmp)
+	if !ok {
+		return false
+	}
+	if key == expr.MetaKeyIIF || key == expr.MetaKeyOIF {
+		const loopbackIndex = 1
+		return bytes.Equal(comparison.Data, binary.NativeEndian.AppendUint32(nil, loopbackIndex))
+	}
+	return bytes.HasPrefix(comparison.Data, []byte("lo\x00"))
 }
 
 // addressExtensions are the extensions of iptables that can look at any address.

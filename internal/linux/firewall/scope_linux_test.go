@@ -54,6 +54,40 @@ func TestOnlyRulesForThePortMakeADropDependOnTheSource(t *testing.T) {
 	}
 }
 
+func TestOnlyRulesForOtherInterfacesThanLoopbackMakeADropDependOnTheInterface(t *testing.T) {
+	testenv.Tool(t, "nft")
+	testenv.Tool(t, "iptables-nft")
+	const (
+		nft = "nft add table inet f; nft add chain inet f in '{ type filter hook input priority 0; policy drop; }'; " +
+			"nft add rule inet f in "
+		iptables = "iptables-nft -P INPUT DROP; iptables-nft -A INPUT -j ACCEPT "
+	)
+	tests := map[string]bool{
+		nft + "iif lo accept":                      false,
+		nft + "iifname lo accept":                  false,
+		nft + "iifname eth1 accept":                true,
+		nft + "iifname 'lo*' accept":               true,
+		nft + "iifname '{ lo, eth1 }' accept":      true,
+		nft + "iif eth0 drop":                      true,
+		nft + "iifname eth1 udp dport 9513 accept": false,
+		nft + "iifname vmap '{ eth1 : accept }'":   true,
+		nft + "iifgroup 7 accept":                  true,
+		iptables + "-i lo":                         false,
+		iptables + "-i eth1":                       true,
+		iptables + "-i eth1 -p tcp --dport 80":     true,
+		iptables + "-i eth1 -p tcp --dport 22":     false,
+	}
+	for script, want := range tests {
+		s := newSite(t)
+		s.run(script)
+		s.Do(t, func() {
+			if got := traceOfRequest(t); got.ByInterface != want {
+				t.Errorf("%s: ByInterface = %v, want %v", script, got.ByInterface, want)
+			}
+		})
+	}
+}
+
 // traceOfRequest traces a request for TCP port 80, which the firewall has to drop.
 func traceOfRequest(t *testing.T) PacketTrace {
 	session, err := nftrace.Start()
