@@ -22,9 +22,9 @@ type hostFlags struct {
 	daemonFlags
 }
 
-// readHost reads everything that the doctor examines. This includes the routes to the real servers and to the addresses
-// in routesTo. If configRequired is false, a missing configuration file is no error. The second result lists what could
-// not be read.
+// readHost reads everything that the doctor examines. This includes the routes to doctor.Destinations and to the
+// addresses in routesTo. If configRequired is false, a missing configuration file is no error. The second result
+// lists what could not be read.
 func (f *hostFlags) readHost(
 	ctx context.Context, configRequired bool, routesTo ...netip.Addr,
 ) (doctor.Input, []facts.Unknown, error) {
@@ -39,7 +39,7 @@ func (f *hostFlags) readHost(
 		return in, nil, err
 	}
 
-	routesTo = append(routesTo, doctor.RealServers(in.Config)...)
+	routesTo = append(routesTo, doctor.Destinations(in.Config)...)
 	in.Host = facts.Read(ctx, facts.Wants{WaysTo: routesTo})
 	in.Host.ReadModules(doctor.Modules(in)...)
 

@@ -27,11 +27,13 @@ func (e *examination) admissionOf(r request) admission {
 		return doubt("the old iptables does not report its decisions")
 	case e.Host.Firewall.Unread:
 		return doubt("the rules of the firewall cannot be read")
-	case len(e.Host.Firewall.NFT) == 0, traced && o.packetTrace.Arrived():
+	case len(e.Host.Firewall.NFT) == 0, traced && o.passes():
 		return admission{state: Open}
 	case traced && o.stops():
 		by, _ := o.packetTrace.Dropped()
 		return admission{state: Closed, what: o.what, evidence: by.String(), remedy: o.acceptCommand()}
+	case traced && o.entrance.standsIn():
+		return doubt(o.entrance.whyStandIn())
 	case traced && o.dropped():
 		return doubt(fmt.Sprintf("the firewall accepts port %d only for certain addresses", r.to.Port()))
 	case traced && o.packetTrace.TranslatedTo.IsValid():
@@ -54,6 +56,9 @@ type Ports struct {
 	Incomplete bool
 	// Doubt says why the test of a service has no result. It is empty if all have one.
 	Doubt string
+	// MayNeedTracking is set if a NAT service's replies couldn't be tested while net.ipv4.vs.conntrack isn't known to be
+	// on. haldir then leaves that parameter alone, although the firewall may need it.
+	MayNeedTracking bool
 }
 
 // maxPorts limits the lists of Ports, which the nodes send each other.
@@ -176,6 +181,9 @@ func (e *examination) addServicePorts(p Ports, s config.Service, obstacles map[r
 		}
 		if a.state == Doubtful && p.Doubt == "" {
 			p.Doubt = a.what
+		}
+		if e.repliesUntested(s, r) && !e.tracksIPVS() {
+			p.MayNeedTracking = true
 		}
 		p.add(r, a.state)
 	}

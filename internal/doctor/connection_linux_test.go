@@ -38,14 +38,20 @@ func unstarted(t *testing.T, mode string) *ward {
 }
 
 // inspect examines the host as the daemon does.
-func (w *ward) inspect() (found Inspection) {
+func (w *ward) inspect() Inspection {
+	w.t.Helper()
+	return Inspect(w.clientPortInput())
+}
+
+// clientPortInput reads the host and tests its firewall as the daemon does.
+func (w *ward) clientPortInput() Input {
 	w.t.Helper()
 	w.ns.Settle(w.t)
 	in := Input{Config: w.cfg}
 	w.do(func() error {
 		protocols, _ := ClientPortProtocols(w.cfg)
-		servers := func() []netip.Addr { return ClientPortServers(w.cfg) }
-		in.Host = facts.ReadClientPorts(w.t.Context(), protocols, servers)
+		destinations := func() []netip.Addr { return ClientPortDestinations(w.cfg) }
+		in.Host = facts.ReadClientPorts(w.t.Context(), protocols, destinations)
 		return nil
 	})
 	if value, set := w.ipvs["conntrack"]; set {
@@ -57,7 +63,7 @@ func (w *ward) inspect() (found Inspection) {
 	if in.Segment.Untraced != "" {
 		w.t.Error(in.Segment.Untraced)
 	}
-	return Inspect(in)
+	return in
 }
 
 const (

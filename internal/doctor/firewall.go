@@ -91,6 +91,7 @@ func (e *examination) firewall() {
 		evidence := fmt.Sprintf("the doctor tests only the first %d of %d kinds of packets", maxTests, tests)
 		e.found("firewall-unclear", title, evidence, traceRemedy)
 	}
+	e.reportUntested()
 	if !e.active() {
 		e.assumeTracking()
 	}
@@ -120,6 +121,8 @@ func (e *examination) drops() {
 			e.unmarked(o.test, o.packetTrace)
 			continue
 		case o.ofTrackedServer(), o.packetTrace.Arrived(), o.stage == stageResuming:
+			continue
+		case o.dependsOnFront(): // reportUntested has a note for all of these
 			continue
 		case !dropped && o.stage == stageReplying:
 			e.unforwarded(o.test)
@@ -168,7 +171,9 @@ func (e *examination) drops() {
 
 // unresumed adds a finding if the firewall drops the replies in connections that this host has only learned.
 func (e *examination) unresumed() {
-	dropped := slicesx.Filter(e.outcomes().real, func(o outcome) bool { return o.stage == stageResuming && o.dropped() })
+	dropped := slicesx.Filter(e.outcomes().real, func(o outcome) bool {
+		return o.stage == stageResuming && o.dropped() && !o.dependsOnFront()
+	})
 	if len(dropped) == 0 {
 		return
 	}
@@ -268,6 +273,6 @@ func (e *examination) unmarked(t test, packetTrace firewall.PacketTrace) {
 		evidence = fmt.Sprintf("%s sets mark %d", by, mark)
 		remedy = "exclude them from that rule: see nft -a list ruleset, or iptables -t mangle -L -v -n"
 	}
-	title := fmt.Sprintf("packets for %s (service %s) do not have mark %d", t.packet.Destination, t.what, t.mark)
+	title := fmt.Sprintf("packets for %s (service %s) do not have mark %d", t.packet.Destination, t.service, t.mark)
 	e.found(t.id, title, evidence, remedy)
 }

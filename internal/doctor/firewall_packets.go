@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/rawip"
@@ -32,6 +33,7 @@ type test struct {
 	trackingFlaw trackingFlaw
 	packet       nftrace.Packet
 	replies      firewall.Replies // zero unless the packet is the reply of a real server
+	entrance     entrance         // zero unless the packet passes the interface that faces the clients
 	// anySource is true if the real packets can have other sources.
 	anySource bool
 	// toOwnAddress is true if the packet goes to this host's own address in place of the virtual address, which a backup
@@ -42,50 +44,68 @@ type test struct {
 	nat          bool   // the packet belongs to a service with NAT
 	router       uint8  // the VRID of adverts
 	mark         uint32 // the firewall mark that the packet must have when it reaches IPVS
+	service      string // the name of the service with that mark
 }
 
 // ofTrackedServer reports whether the test stands for the requests for a tracked server.
 func (t test) ofTrackedServer() bool { return t.id == "" }
 
+// testPlan lists the tests for a host.
+type testPlan struct {
+	list    []test // the tests whose packets can be sent
+	skipped []skippedTest
+}
+
 // testBuilder collects the tests for a host.
 type testBuilder struct {
 	*examination
-	list   []test
+	testPlan
 	hasNAT bool // a service has NAT, for which haldir may turn tracking on
 }
 
 // maxTests limits the test packets of a host with thousands of services.
 const maxTests = 2000
 
-// tests returns the tests for this host. It does not depend on what was observed in the segment.
-func (e *examination) tests() []test {
-	b := &testBuilder{examination: e, hasNAT: slices.ContainsFunc(e.served, config.Service.NAT)}
-	if e.onlyClientPorts {
-		b.addClientPorts()
-		return slices.DeleteFunc(b.list, func(t test) bool { return !t.ofClient() })
+// tests returns the tests that can be run on this host.
+func (e *examination) tests() []test { return e.plan().list }
+
+// plan returns the tests for this host. It does not depend on what was observed in the segment.
+func (e *examination) plan() *testPlan {
+	if e.cachedPlan == nil {
+		b := &testBuilder{examination: e, hasNAT: slices.ContainsFunc(e.served, config.Service.NAT)}
+		b.addAll()
+		e.cachedPlan = &b.testPlan
 	}
-	for _, s := range e.served {
-		if e.active() && s.FWMark != 0 {
+	return e.cachedPlan
+}
+
+// addAll adds every test that applies to this host.
+func (b *testBuilder) addAll() {
+	if b.onlyClientPorts {
+		b.addClientPorts()
+		b.list = slices.DeleteFunc(b.list, func(t test) bool { return !t.ofClient() })
+		return
+	}
+	for _, s := range b.served {
+		if b.active() && s.FWMark != 0 {
 			b.addMarked(s)
 		}
 	}
-	hasFirewall := len(e.Host.Firewall.NFT) > 0 || len(e.Host.Firewall.Legacy) > 0
-	if !hasFirewall {
-		return b.list
+	if !b.hasFirewall() {
+		return
 	}
-	for _, v := range e.routersByFamily() {
+	for _, v := range b.routersByFamily() {
 		b.addDirectorTraffic(v)
 		for _, prefix := range v.Addresses {
 			b.addResolution(v.InterfaceOf(prefix.Addr()), prefix.Addr())
 		}
 	}
 	b.addConnectionSync()
-	for _, d := range e.serverRoles {
+	for _, d := range b.serverRoles {
 		b.addResolution(d.ifname, d.real.Address)
 		b.addDelivered(d)
 	}
 	b.addClientPorts()
-	return b.list
 }
 
 // addClientPorts adds tests with the packets of services and of tracked servers on their director.
@@ -115,25 +135,35 @@ func packets(tests []test) []nftrace.Packet {
 	return list
 }
 
-// add adds a test with a packet from an address to another one, if it can be sent.
+// add adds a test with a packet from one address to another. If the packet can't be sent, it records the reason.
 func (b *testBuilder) add(t test, protocol uint8, from netip.Addr, to netip.AddrPort) {
 	t.packet.Protocol = protocol
 	t.packet.Destination = to
 	if !t.packet.Source.IsValid() {
 		t.packet.Source = netip.AddrPortFrom(from, clientPort)
 	}
-	usable := func(name string) bool {
-		if name == "" {
-			return true
-		}
-		link, ok := b.Host.Link(name)
-		return ok && link.Up && link.Carrier
+	if why := b.whyUnsendable(t.packet); why != "" {
+		b.skipped = append(b.skipped, skippedTest{test: t, why: why})
+		return
 	}
-	addressed := t.packet.Source.Addr().IsValid() && to.Addr().IsValid()
-	if addressed && usable(t.packet.In) && usable(t.packet.Out) {
-		b.list = append(b.list, t)
-	}
+	b.list = append(b.list, t)
 }
+
+// whyUnsendable returns the reason why a test packet can't be sent, or an empty string if it can.
+func (e *examination) whyUnsendable(p nftrace.Packet) string {
+	for _, ifname := range []string{p.In, p.Out} {
+		if link, _ := e.Host.Link(ifname); ifname != "" && !carries(link) {
+			return ifname + " is missing, down or has no carrier"
+		}
+	}
+	if !p.Source.Addr().IsValid() || !p.Destination.Addr().IsValid() {
+		return "this host has no network of its own on " + cmp.Or(p.In, p.Out, "the clients' interface")
+	}
+	return ""
+}
+
+// carries reports whether an interface can send and receive packets.
+func carries(l netif.Link) bool { return l.Up && l.Carrier }
 
 func receivedOn(on string) nftrace.Packet { return nftrace.Packet{In: on} }
 func sentOn(on string) nftrace.Packet     { return nftrace.Packet{Out: on} }
@@ -198,28 +228,6 @@ func (e *examination) ownPrefix(ifname string, like netip.Addr) (own netip.Prefi
 	return own
 }
 
-// unusedAddress returns an address in the interface's network that no known host uses. A firewall might block the
-// source of a dropped packet for a while, and such a block must not hit the peer, a router or a client.
-func (e *examination) unusedAddress(ifname string, like netip.Addr) netip.Addr {
-	network := e.ownPrefix(ifname, like).Masked()
-	host := network.Addr().AsSlice()
-	for i := range host {
-		const pattern = 0xa5 // arbitrary bits for the host part
-		remainingBits := max(0, network.Bits()-8*i)
-		networkBits := min(8, remainingBits) // in this byte
-		hostMask := byte(0xff) >> networkBits
-		host[i] |= pattern & hostMask
-	}
-	addr, _ := netip.AddrFromSlice(host)
-	for e.hasAddress(addr) || e.Host.Neighbours[addr] != nil {
-		addr = addr.Next()
-	}
-	if !network.Contains(addr) {
-		return netip.Addr{}
-	}
-	return addr
-}
-
 // addConnectionSync adds tests with packets that synchronise connections.
 func (b *testBuilder) addConnectionSync() {
 	s := b.Config.Sync
@@ -254,8 +262,7 @@ func (b *testBuilder) addResolution(ifname string, addr netip.Addr) {
 		packet: receivedOn(ifname),
 	}
 	if addr.Is4() {
-		neighbour := b.unusedAddress(ifname, addr)
-		b.add(t, protocolARP, neighbour, netip.AddrPortFrom(addr, 0))
+		b.add(t, protocolARP, netip.IPv4Unspecified(), netip.AddrPortFrom(addr, 0)) // the request names no sender
 		return
 	}
 	if !b.hasAddress(addr) {
@@ -326,18 +333,17 @@ func (b *testBuilder) addMarked(s config.Service) {
 		first := netip.AddrPortFrom(r.From, r.FromPort)
 		last := netip.AddrPortFrom(r.To, r.ToPort)
 		for _, at := range []netip.AddrPort{first, last} {
-			router, _ := b.blockOf(at.Addr())
 			protocol, tested := protocolNumbers[s.Protocol]
 			if loaded && tested {
-				front := b.frontOf(router, at.Addr())
+				entrance := b.entranceOf(at.Addr(), nil)
 				marked := test{
-					id:     "mark-missing",
-					what:   s.Name,
-					mark:   s.FWMark,
-					packet: receivedOn(front),
+					id:      "mark-missing",
+					what:    "packets of service " + s.Name,
+					service: s.Name,
+					mark:    s.FWMark,
+					packet:  receivedOn(entrance.ifname),
 				}
-				client := b.unusedAddress(front, at.Addr())
-				b.add(marked, protocol, client, at)
+				b.add(marked, protocol, entrance.client, at)
 			}
 		}
 	}

@@ -49,6 +49,7 @@ type examination struct {
 
 	// onlyClientPorts limits the test packets to those of clients, and to one real server of each listener.
 	onlyClientPorts bool
+	cachedPlan      *testPlan // the result of the method plan; nil before its first call
 	cachedOutcomes  *outcomes // the result of the method outcomes; nil before its first call
 
 	findings []Finding

@@ -267,7 +267,7 @@ func (w *ward) examine() []Finding {
 	in := Input{Config: w.cfg, Warnings: w.warnings, Status: w.status}
 	w.ns.Do(w.t, func() {
 		in.Host = facts.Read(w.t.Context(), facts.Wants{
-			WaysTo: []netip.Addr{netip.MustParseAddr("192.0.2.11"), netip.MustParseAddr("2001:db8::11")},
+			WaysTo: append(Destinations(w.cfg), netip.MustParseAddr("192.0.2.11"), netip.MustParseAddr("2001:db8::11")),
 			Files:  w.files,
 		})
 		if w.kernel == nil {

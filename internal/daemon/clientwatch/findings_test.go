@@ -52,6 +52,7 @@ func TestServesNeedsEvidence(t *testing.T) {
 		in.Report.ClientPorts = confirmed(stillClosed)
 	}
 	nat := func(in *Inputs) { in.Config.Services[0].Forward = "nat" }
+	untested := func(in *Inputs) { in.Ports = map[string]doctor.Ports{"edge": {MayNeedTracking: true}} }
 	udp := func(in *Inputs) { in.Config.Services[0].Protocol = "udp" }
 	passes := tested(healthcheck.ReasonConnected, time.Second)
 	falling := func(in *Inputs) {
@@ -105,6 +106,14 @@ func TestServesNeedsEvidence(t *testing.T) {
 		"NAT without a route": {
 			changes: changes{nat, certain(Outcome{Failed: 5})},
 			want:    "run haldir doctor on 192.0.2.11; probably the route back",
+		},
+		"NAT behind an untested firewall": {
+			changes: changes{nat, untested, certain(Outcome{Failed: 5})},
+			want:    trackingRemedy + "run haldir doctor on 192.0.2.11",
+		},
+		"refusals behind an untested firewall": {
+			changes: changes{nat, untested, certain(Outcome{Failed: 5, Symptom: Refused})},
+			want:    "do not complete start the service",
 		},
 		"NAT with refusals": {
 			changes: changes{nat, certain(Outcome{Failed: 5, Symptom: Refused})},

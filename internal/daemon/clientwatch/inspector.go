@@ -125,8 +125,8 @@ func (i *Inspector) inspectPorts(ctx context.Context, now time.Time, c *config.C
 		i.exempt = withDecisions(i.exempt, nil) // nil would mean that the firewall is still to be tested
 		return Inspection{Firewall: desired.Firewall{Exempt: i.exempt, ExemptTooBig: i.exemptTooBig}, Unsafe: unsafe}
 	}
-	servers := func() []netip.Addr { return doctor.ClientPortServers(c) }
-	in := doctor.Input{Config: c, Host: facts.ReadClientPorts(ctx, protocols, servers)}
+	destinations := func() []netip.Addr { return doctor.ClientPortDestinations(c) }
+	in := doctor.Input{Config: c, Host: facts.ReadClientPorts(ctx, protocols, destinations)}
 	if packets := doctor.ClientPortPackets(in); len(packets) > 0 {
 		in.Segment = i.firewall.resultFor(ctx, now, packets)
 	}
@@ -138,12 +138,11 @@ func (i *Inspector) inspectPorts(ctx context.Context, now time.Time, c *config.C
 	i.usage.read(ctx, now, found.Listening)
 	i.usage.addTo(ports, now)
 	noFirewall := len(in.Host.Firewall.NFT) == 0 && len(in.Host.Unknown) == 0
-	traced := in.Segment != nil && in.Segment.Untraced == ""
 	switch {
 	case noFirewall:
 		i.exempt = make(map[netip.AddrPort]bool)
 		i.exemptTooBig = nil
-	case len(found.Exempt) > 0 || traced:
+	case found.Exempt != nil:
 		i.exempt = withDecisions(i.exempt, found.Exempt)
 		i.exemptTooBig = withDecisions(i.exemptTooBig, found.ExemptTooBig)
 	}

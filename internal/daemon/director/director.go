@@ -99,8 +99,9 @@ type Options struct {
 	// FirewallNeeds tests the firewall for a configuration that is not in use yet; preflight.Firewall.Needs outside
 	// tests.
 	FirewallNeeds func(context.Context, *config.Config) desired.Firewall
-	// TestFirewall returns the services that a reload would stop; preflight.Firewall.Stopped outside tests.
-	TestFirewall func(ctx context.Context, running, next *config.Config) config.Diagnostics
+	// TestFirewall returns the services that a reload would stop, and warnings about those that it might stop;
+	// preflight.Firewall.Stopped outside tests.
+	TestFirewall func(ctx context.Context, running, next *config.Config) (config.Diagnostics, []string)
 	// HearAdverts listens for the master of a router that a reload adds.
 	HearAdverts reload.HearAdverts
 	// Examine checks whether the installed program can replace the running one.

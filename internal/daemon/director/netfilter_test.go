@@ -73,11 +73,11 @@ func TestFullConntrackTableReachesTheStatus(t *testing.T) {
 func TestFirewallRefusesAReloadButNoRollback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startAlone(t, func(n *testNode) {
-			n.testFirewall = func(_ context.Context, _, next *config.Config) config.Diagnostics {
+			n.testFirewall = func(_ context.Context, _, next *config.Config) (config.Diagnostics, []string) {
 				if next.Services[0].Forward == forwarding.DR {
-					return config.Diagnostics{{Message: "the firewall drops it"}}
+					return config.Diagnostics{{Message: "the firewall drops it"}}, nil
 				}
-				return nil
+				return nil, nil
 			}
 		})
 		defer n.end()
@@ -93,6 +93,28 @@ func TestFirewallRefusesAReloadButNoRollback(t *testing.T) {
 		result, err := n.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{Previous: true})
 		if err != nil || !result.Applied {
 			t.Errorf("rollback: %+v, %v, want it applied", result, err)
+		}
+	})
+}
+
+func TestReloadSaysThatTheFirewallWasNotTested(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const warning = "it may stop web"
+		n := startAlone(t, func(n *testNode) {
+			n.testFirewall = func(context.Context, *config.Config, *config.Config) (config.Diagnostics, []string) {
+				return nil, []string{warning}
+			}
+		})
+		defer n.end()
+		settle(time.Second)
+		next := configtest.Pair(n.config.Node)
+		next.Services[0].Forward = forwarding.TUN
+		n.setFile(next, nil)
+		for _, dryRun := range []bool{true, false} {
+			result, err := n.director.backend.Reconfigure(t.Context(), api.ReconfigureRequest{DryRun: dryRun})
+			if err != nil || result.Applied == dryRun || !slices.Contains(result.Losses, warning) {
+				t.Errorf("dry run %v: got %+v, %v, want it accepted with the warning", dryRun, result, err)
+			}
 		}
 	})
 }

@@ -41,7 +41,7 @@ func (n reloadNode) Preview(ctx context.Context, running, next *config.Config) (
 	if errs, _ := preflight.LacksLinger(next, d.Host.TryLinger); len(errs) > 0 {
 		return p, errs
 	}
-	p.Stopped = d.TestFirewall(ctx, running, next)
+	p.Stopped, p.Untested = d.TestFirewall(ctx, running, next)
 	d.foreseeTracking(ctx, running, next)
 	p.Taken = reload.FindTaken(ctx, d.Host, running, next)
 	// The real servers of changed services may have no verdict yet. On a kernel without ip_vs the read fails, so a

@@ -46,7 +46,7 @@ type testNode struct {
 	inspector    func(*config.Config) clientwatch.Inspection // replaces inspection if it is not nil
 	needs        desired.Firewall                            // of a configuration that is not in use yet
 	needsDelay   time.Duration                               // how long it takes to find them
-	testFirewall func(ctx context.Context, running, next *config.Config) config.Diagnostics
+	testFirewall func(ctx context.Context, running, next *config.Config) (config.Diagnostics, []string)
 
 	verdict      atomic.Value // the string that systemd would show
 	oneProcessor atomic.Bool
@@ -272,9 +272,9 @@ func (n *testNode) startDirector() {
 			time.Sleep(n.needsDelay)
 			return n.needs
 		},
-		TestFirewall: func(ctx context.Context, running, next *config.Config) config.Diagnostics {
+		TestFirewall: func(ctx context.Context, running, next *config.Config) (config.Diagnostics, []string) {
 			if n.testFirewall == nil {
-				return nil
+				return nil, nil
 			}
 			return n.testFirewall(ctx, running, next)
 		},

@@ -3,6 +3,7 @@ package preflight
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Firewall tests what a configuration would do to the connections through the firewall of this host.
@@ -24,11 +26,7 @@ type Firewall struct {
 
 // Needs returns what the connections of a configuration need to pass the firewall.
 func (f Firewall) Needs(ctx context.Context, c *config.Config) desired.Firewall {
-	in, tested := f.test(ctx, c)
-	if !tested {
-		return desired.Firewall{}
-	}
-	found := doctor.Inspect(in)
+	found := doctor.Inspect(f.test(ctx, c))
 	return desired.Firewall{
 		Exempt:        found.Exempt,
 		ExemptTooBig:  found.ExemptTooBig,
@@ -37,30 +35,26 @@ func (f Firewall) Needs(ctx context.Context, c *config.Config) desired.Firewall 
 	}
 }
 
-// Stopped returns an error for each listener whose connections pass the firewall now, but not with the next
-// configuration. It returns none if test packets do not show that.
-func (f Firewall) Stopped(ctx context.Context, running, next *config.Config) config.Diagnostics {
-	return stoppedListeners(running, next, func(c *config.Config) (all []doctor.Blocked, known bool) {
-		in, tested := f.test(ctx, c)
-		if !tested {
-			return nil, false
-		}
-		return doctor.BlockedListeners(in), in.Segment.Untraced == ""
+// Stopped returns an error for each listener whose connections the firewall would stop with the next config, unless it
+// stops them already. If the tests can't tell, it returns a warning instead.
+func (f Firewall) Stopped(ctx context.Context, running, next *config.Config) (config.Diagnostics, []string) {
+	return stoppedListeners(running, next, func(c *config.Config) doctor.Forecast {
+		return doctor.ForecastListeners(f.test(ctx, c))
 	})
 }
 
 // test sends the test packets of a configuration, unless there is no firewall. It assumes the value of
 // net.ipv4.vs.conntrack that the host has without haldir.
-func (f Firewall) test(ctx context.Context, c *config.Config) (in doctor.Input, tested bool) {
-	servers := func() []netip.Addr { return doctor.ClientPortServers(c) }
-	in = doctor.Input{Config: c, Host: facts.ReadClientPorts(ctx, nil, servers)}
-	if in.Host.Sysctls == nil {
-		return in, false
+func (f Firewall) test(ctx context.Context, c *config.Config) doctor.Input {
+	destinations := func() []netip.Addr { return doctor.ClientPortDestinations(c) }
+	in := doctor.Input{Config: c, Host: facts.ReadClientPorts(ctx, nil, destinations)}
+	if in.Host.Sysctls == nil { // they're only read if there are rules to test
+		return in
 	}
 	tracking, _ := f.OriginalSysctl(netif.IPVSConntrack) // the default is 0
 	in.Host.Sysctls[netif.IPVSConntrack] = strconv.Itoa(tracking)
 	in.Segment = facts.LookAtFirewall(ctx, doctor.ClientPortPackets(in))
-	return in, true
+	return in
 }
 
 // listener identifies a listener in both configurations.
@@ -72,35 +66,28 @@ type listener struct {
 // stoppedListeners does the work of Firewall.Stopped. It calls test only if a forwarding mode or the use of source NAT
 // changes.
 func stoppedListeners(
-	running, next *config.Config, test func(*config.Config) ([]doctor.Blocked, bool),
-) (errs config.Diagnostics) {
+	running, next *config.Config, test func(*config.Config) doctor.Forecast,
+) (errs config.Diagnostics, warnings []string) {
 	before := modes(running)
 	after := modes(next)
-	changes := hasSNAT(running) != hasSNAT(next)
-	for l, mode := range after {
-		if old := before[l]; old != "" && old != mode {
-			changes = true
+	// Source NAT turns on connection tracking for all services, so it can affect listeners whose own mode stays.
+	affectsAll := hasSNAT(running) != hasSNAT(next)
+	affected := func(l listener) bool {
+		old, exists := before[l]
+		return exists && (affectsAll || old != after[l])
+	}
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(after)), affected) {
+		return nil, nil
+	}
+
+	forecast := test(next)
+	if len(forecast.Blocked) > 0 {
+		for _, b := range test(running).Blocked { // the reload can't make these any worse
+			delete(before, listener{b.Protocol, b.Listen})
 		}
 	}
-	if !changes {
-		return nil
-	}
-
-	blockedNext, _ := test(next)
-	if len(blockedNext) == 0 {
-		return nil
-	}
-	blockedNow, known := test(running)
-	if !known {
-		return nil
-	}
-
-	for _, b := range blockedNow { // keep only the listeners that work now
-		delete(before, listener{b.Protocol, b.Listen})
-	}
-	for _, b := range blockedNext {
-		l := listener{b.Protocol, b.Listen}
-		if _, works := before[l]; !works {
+	for _, b := range forecast.Blocked {
+		if _, works := before[listener{b.Protocol, b.Listen}]; !works {
 			continue
 		}
 		errs = append(errs, config.Diagnostic{
@@ -110,7 +97,12 @@ func stoppedListeners(
 				b.What, phrase.Remedy(b.Remedy)),
 		})
 	}
-	return errs
+	isAffected := func(u doctor.Untested) bool { return affected(listener{u.Protocol, u.Listen}) }
+	if u, found := slicesx.Find(forecast.Untested, isAffected); found {
+		warnings = append(warnings, fmt.Sprintf("this node's firewall may stop service %s after this change, "+
+			"and haldir can't tell: %s", u.Service, u.Why))
+	}
+	return errs, warnings
 }
 
 // modes returns the forwarding mode of each listener.

@@ -12,20 +12,18 @@ import (
 )
 
 func TestReloadMustNotStopAWorkingService(t *testing.T) {
+	type modes = []forwarding.Mode
 	tests := map[string]struct {
-		from, to forwarding.Mode
-		blocked  []forwarding.Mode // the modes that the firewall stops
-		untraced bool
-		want     string
+		from, to          forwarding.Mode
+		blocked, untested modes // the modes that the firewall stops, and those whose test has no result
+		refused, warns    bool
 	}{
-		"stopped": {
-			from: "dr", to: "snat", blocked: []forwarding.Mode{"snat"},
-			want: "because then it drops (remedy: open it)",
-		},
-
-		"still works":      {from: "dr", to: "snat"},
-		"has never worked": {from: "dr", to: "snat", blocked: []forwarding.Mode{"dr", "snat"}},
-		"not known":        {from: "dr", to: "snat", blocked: []forwarding.Mode{"snat"}, untraced: true},
+		"stopped":              {from: "dr", to: "snat", blocked: modes{"snat"}, refused: true},
+		"still works":          {from: "dr", to: "snat"},
+		"has never worked":     {from: "dr", to: "snat", blocked: modes{"dr", "snat"}},
+		"may work now":         {from: "dr", to: "snat", blocked: modes{"snat"}, untested: modes{"dr"}, refused: true},
+		"may be stopped":       {from: "dr", to: "tun", untested: modes{"dr", "tun"}, warns: true},
+		"the mode stays as is": {from: "dr", to: "dr", untested: modes{"dr"}},
 	}
 	for name, c := range tests {
 		running := configtest.Pair("lvs1")
@@ -33,23 +31,26 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 		running.Services[0].Forward = c.from
 		next.Services[0].Forward = c.to
 		next.Files = []string{"haldir.toml"}
-		errs := stoppedListeners(running, next, func(tested *config.Config) ([]doctor.Blocked, bool) {
+		errs, warnings := stoppedListeners(running, next, func(tested *config.Config) (f doctor.Forecast) {
 			s := tested.Services[0]
-			known := !c.untraced
-			if !slices.Contains(c.blocked, s.Forward) {
-				return nil, known
+			if slices.Contains(c.blocked, s.Forward) {
+				obstacle := doctor.Obstacle{What: "it drops", Remedy: "open it"}
+				f.Blocked = []doctor.Blocked{{Service: s.Name, Protocol: s.Protocol, Listen: s.Listen[0], Obstacle: obstacle}}
 			}
-			obstacle := doctor.Obstacle{What: "it drops", Remedy: "open it"}
-			b := doctor.Blocked{
-				Service:  s.Name,
-				Protocol: s.Protocol,
-				Listen:   s.Listen[0],
-				Obstacle: obstacle,
+			if slices.Contains(c.untested, s.Forward) {
+				f.Untested = []doctor.Untested{{Service: s.Name, Protocol: s.Protocol, Listen: s.Listen[0]}}
 			}
-			return []doctor.Blocked{b}, known
+			return f
 		})
-		if !matches(errs, c.want) {
-			t.Errorf("%s: got %v, want %q", name, errs, c.want)
+		want := ""
+		if c.refused {
+			want = "because then it drops (remedy: open it)"
+		}
+		if !matches(errs, want) {
+			t.Errorf("%s: got %v, want %q", name, errs, want)
+		}
+		if (len(warnings) > 0) != c.warns {
+			t.Errorf("%s: got the warnings %q, want some: %v", name, warnings, c.warns)
 		}
 	}
 }

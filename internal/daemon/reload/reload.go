@@ -162,6 +162,7 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	}
 	next.Others = othersOf(next.Inputs, digest)
 	next.losses, next.first = desired.Losses(running, next.Config, next.Inputs.Roles, next.Others)
+	next.losses = append(next.losses, next.Untested...)
 	checkedBefore := request.Change != nil && !request.DryRun // by a dry run, before any node had the addresses
 	if !request.Previous && !checkedBefore {
 		errs, warnings := judgeTaken(ctx, r.HearAdverts, next)

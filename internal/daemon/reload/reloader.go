@@ -43,7 +43,9 @@ type Preview struct {
 	Inputs eligibility.Inputs // with only the directors that this node trusts
 	// Stopped lists the working services that the firewall of this host would stop.
 	Stopped config.Diagnostics
-	Taken   []Taken
+	// Untested has warnings about working services that the firewall might stop, because they couldn't be tested.
+	Untested []string
+	Taken    []Taken
 }
 
 // Options configures a Reloader. director.Options describes the fields.

@@ -73,8 +73,8 @@ func Read(ctx context.Context, want Wants) *Host {
 
 // ReadClientPorts reads only what decides whether clients get through to this host: the sockets of some protocols, the
 // tables of the firewall, and if there are any of these, the interfaces and addresses. With a firewall it also reads
-// the settings of connection tracking, and the routes to the real servers that the function servers returns.
-func ReadClientPorts(ctx context.Context, protocols []string, servers func() []netip.Addr) *Host {
+// the settings of connection tracking, and the routes to the addresses that destinations returns.
+func ReadClientPorts(ctx context.Context, protocols []string, destinations func() []netip.Addr) *Host {
 	h := &Host{}
 	h.try(theFirewall, func() (err error) {
 		h.Firewall, err = firewall.ReadTables()
@@ -95,7 +95,7 @@ func ReadClientPorts(ctx context.Context, protocols []string, servers func() []n
 	}
 	if hasFirewall {
 		h.try("kernel parameters", func() error { return h.readValues(trackingPaths) })
-		h.readRoutes(ctx, servers())
+		h.readRoutes(ctx, destinations())
 	}
 	return h
 }

@@ -1,0 +1,247 @@
+package doctor
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/testutil/firewalls"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// outerText is a pair whose clients arrive on "outer". The real servers are on eth0.
+const outerText = `
+[[vrrp]]
+name      = "edge"
+interface = "%s"
+router_id = 51
+priority  = { d1 = 150, d2 = 100 }
+addresses = ["192.0.2.100/24 dev eth0", "%s dev outer"]
+
+[[service]]
+name    = "web"
+listen  = ["203.0.113.100:80"]
+forward = "%s"
+real    = [{ address = "192.0.2.11" }]
+`
+
+var outerWeb = netip.MustParseAddrPort("203.0.113.100:80")
+
+// outerLayout describes a node that has no network of its own on the clients' interface.
+type outerLayout struct {
+	vip       string // with its prefix length
+	own       string // an address of the node's own on that interface, if any
+	master    bool
+	gateway   bool // the default route leads through that interface
+	heartbeat bool // VRRP runs on a link that's too small for a test
+}
+
+var (
+	outerBackup = outerLayout{vip: "203.0.113.100/24"}
+	outerMaster = outerLayout{vip: "203.0.113.100/24", master: true}
+
+	// The first group can be tested on the clients' interface, and the second needs a stand-in.
+	testableLayouts = map[string]outerLayout{
+		"a master with only the VIP":  outerMaster,
+		"a master with a /32":         {vip: "203.0.113.100/24", own: "203.0.113.2/32", master: true},
+		"a master whose VIP is a /32": {vip: "203.0.113.100/32", master: true, gateway: true},
+		"a master on a /29":           {vip: "203.0.113.100/29", master: true, gateway: true},
+		"a backup with a routed /32":  {vip: "203.0.113.100/32", own: "203.0.113.2/32", gateway: true},
+	}
+	standInLayouts = map[string]outerLayout{
+		"a backup without an address": outerBackup,
+		"a backup with a /32":         {vip: "203.0.113.100/24", own: "203.0.113.2/32"},
+		"a master without a route":    {vip: "203.0.113.100/32", master: true},
+		"a backup with a heartbeat":   {vip: "203.0.113.100/24", heartbeat: true},
+	}
+)
+
+func (l outerLayout) host(t *testing.T, mode string) *ward {
+	w := director(t, mode)
+	w.sysctl("net/ipv4/conf/all/rp_filter", "1") // so that the kernel rejects a client that it has no route to
+	w.addCable("outer")
+	if l.own != "" {
+		w.addAddress("outer", l.own)
+	}
+	if l.master {
+		w.addAddress("outer", l.vip)
+	}
+	if l.gateway {
+		w.changeLink("outer", func(link netlink.Link) error {
+			route := netlink.Route{LinkIndex: link.Attrs().Index, Gw: net.IPv4(203, 0, 113, 1)}
+			route.SetFlag(netlink.FLAG_ONLINK)
+			return netlink.RouteReplace(&route)
+		})
+	}
+	adverts := "eth0"
+	if l.heartbeat {
+		adverts = "beat"
+		w.addCable(adverts, "10.9.9.1/31")
+	}
+	w.cfg = loadConfig(t, "d1", fmt.Sprintf(outerText, adverts, l.vip, mode))
+	return w
+}
+
+func TestFirewallGetsWhatItNeedsWithoutANetworkOnTheClientsInterface(t *testing.T) {
+	testenv.HostOnly(t)
+	walls := map[string]firewalls.Firewall{"ufw": firewalls.UFW, "firewalld": firewalls.Firewalld}
+	for _, layouts := range []map[string]outerLayout{testableLayouts, standInLayouts} {
+		for name, layout := range layouts {
+			for program, wall := range walls {
+				t.Run(name+" behind "+program, func(t *testing.T) {
+					t.Parallel()
+					w := layout.host(t, "nat")
+					installed(wall)(w)
+					if !w.inspect().NeedsTracking {
+						t.Error("NAT doesn't get connection tracking")
+					}
+					w.cfg.Services[0].Forward = "dr"
+					if found := w.inspect(); !found.Exempt[outerWeb] || !found.ExemptTooBig[outerWeb.Addr()] {
+						t.Errorf("DR gets the exemptions %v and %v, want both", found.Exempt, found.ExemptTooBig)
+					}
+				})
+			}
+		}
+	}
+}
+
+// A stand-in must neither raise a false alarm nor vouch for the clients' interface.
+func TestPortIsOnlyJudgedByRulesThatApplyToItsClients(t *testing.T) {
+	testenv.HostOnly(t)
+	tests := map[string]struct {
+		rule              string
+		testable, standIn ClientPortState
+	}{
+		"open for the clients only":   {"iifname outer " + letWeb, Open, Doubtful},
+		"closed for the clients only": {"iifname != outer " + letWeb, Closed, Doubtful},
+		"closed everywhere":           {"iif lo accept\n", Closed, Closed},
+	}
+	for name, c := range tests {
+		check := func(layouts map[string]outerLayout, want ClientPortState) {
+			for host, layout := range layouts {
+				t.Run(name+" on "+host, func(t *testing.T) {
+					t.Parallel()
+					w := layout.host(t, "dr")
+					w.nft(dropInputExcept(c.rule))
+					ports := w.inspect().Ports["edge"]
+					open, closed := len(ports.Open) > 0, len(ports.Closed) > 0
+					if open != (want == Open) || closed != (want == Closed) || ports.Incomplete != (want == Doubtful) {
+						t.Errorf("got %+v, want state %d", ports, want)
+					}
+				})
+			}
+		}
+		check(testableLayouts, c.testable)
+		check(standInLayouts, c.standIn)
+	}
+}
+
+func TestRemedyNamesTheClientsInterfaceAndNotItsStandIn(t *testing.T) {
+	testenv.HostOnly(t)
+	w := outerBackup.host(t, "dr")
+	w.loadRules(firewalls.UFW.Rules, firewalls.UFW.Loader[0], firewalls.UFW.Loader[1:]...) // port 80 is closed
+	blocked := ForecastListeners(w.clientPortInput()).Blocked
+	if len(blocked) != 1 || !strings.HasPrefix(blocked[0].Remedy, "ufw allow in on outer ") {
+		t.Errorf("got %+v, want a rule for the interface outer", blocked)
+	}
+}
+
+func TestReloadIsJudgedWithoutANetworkOnTheClientsInterface(t *testing.T) {
+	testenv.HostOnly(t)
+	for name, layout := range map[string]outerLayout{"master": outerMaster, "backup": outerBackup} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := layout.host(t, "snat")
+			w.nft(chain("forward", "drop", ""))
+			if got := ForecastListeners(w.clientPortInput()); len(got.Blocked) != 1 {
+				t.Errorf("got %+v, want the listener blocked", got)
+			}
+		})
+	}
+}
+
+func TestSkippedTestsAreNotTakenForPassed(t *testing.T) {
+	testenv.HostOnly(t)
+	tests := map[string]func(*ward) Input{
+		"no address at all": func(w *ward) Input {
+			w.removeAddress("eth0", "192.0.2.2/24")
+			in := w.clientPortInput()
+			in.Segment = &facts.Segment{} // as after tests for other listeners
+			return in
+		},
+		"legacy iptables": func(w *ward) Input {
+			return Input{Config: w.cfg, Host: &facts.Host{Firewall: firewall.Tables{Legacy: []string{"ip filter"}}}}
+		},
+		"no traces": func(w *ward) Input {
+			in := w.clientPortInput()
+			in.Segment = &facts.Segment{Untraced: "open /dev/net/tun: no such file"}
+			return in
+		},
+	}
+	for name, input := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := outerBackup.host(t, "nat")
+			installed(firewalls.UFW)(w)
+			in := input(w)
+			found := Inspect(in)
+			if found.Exempt != nil {
+				t.Errorf("the exemptions are %v, want them undecided", found.Exempt)
+			}
+			if ports := found.Ports["edge"]; !ports.MayNeedTracking || !ports.Incomplete {
+				t.Errorf("got %+v, want doubts about the port and about tracking", ports)
+			}
+			if got := ForecastListeners(in); len(got.Untested) != 1 {
+				t.Errorf("got %+v, want the listener untested", got)
+			}
+		})
+	}
+
+	w := outerMaster.host(t, "nat")
+	w.nft(dropInputExcept(letWeb))
+	in := w.clientPortInput()
+	if found := Inspect(in); found.Exempt == nil || found.Ports["edge"].MayNeedTracking {
+		t.Errorf("after a complete test, got %+v", found)
+	}
+	if got := ForecastListeners(in); len(got.Untested) > 0 {
+		t.Errorf("after a complete test, got %+v", got)
+	}
+}
+
+func TestDoctorSaysWhatItCouldNotTest(t *testing.T) {
+	testenv.HostOnly(t)
+	tests := map[string]struct {
+		layout outerLayout
+		want   []string
+	}{
+		"nothing":    {layout: outerMaster},
+		"a stand-in": {layout: outerBackup, want: []string{"firewall-unclear"}},
+		"adverts": {
+			layout: outerLayout{vip: "203.0.113.100/24", master: true, heartbeat: true},
+			want:   []string{"firewall-unclear"},
+		},
+	}
+	for name, c := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := c.layout.host(t, "dr")
+			w.nft(dropInputExcept(letDirectors + "iifname outer " + letWeb))
+			var got []string
+			for _, f := range w.examine() {
+				if f.IsOfFirewall() {
+					got = append(got, f.ID)
+				}
+			}
+			if !slices.Equal(got, c.want) {
+				t.Errorf("got %v, want %v", got, c.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,75 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// skippedTest is a test whose packet can't be sent on this host.
+type skippedTest struct {
+	test
+	why string
+}
+
+// hasFirewall reports whether this host has rules that could drop packets, or might have.
+func (e *examination) hasFirewall() bool {
+	tables := e.Host.Firewall
+	return len(tables.NFT) > 0 || len(tables.Legacy) > 0 || tables.Unread
+}
+
+// testedAllClients reports whether every test for the packets of clients has run. Only then does the absence of a drop
+// mean that the firewall needs nothing from haldir.
+func (e *examination) testedAllClients() bool {
+	traced := e.Segment != nil && e.Segment.Untraced == "" && len(e.Host.Firewall.Legacy) == 0
+	return traced && !slices.ContainsFunc(e.plan().skipped, skippedTest.ofClient)
+}
+
+// repliesUntested reports whether the replies of a listener's real servers pass through this host's firewall, and no
+// test has shown what it does to them.
+func (e *examination) repliesUntested(s config.Service, r request) bool {
+	return e.hasFirewall() && s.NAT() && !e.outcomes().replyTested[r] && len(s.At(r.to).RemoteServers()) > 0
+}
+
+// whyUntested explains why the tests don't show whether a listener's connections get through the firewall. It's empty
+// if they do.
+func (e *examination) whyUntested(s config.Service, r request) string {
+	if a := e.admissionOf(r); a.state == Doubtful {
+		return a.what
+	}
+	if e.repliesUntested(s, r) {
+		return "the replies of the real servers couldn't be tested"
+	}
+	return ""
+}
+
+// whyStandIn explains why a test used another interface than real clients do.
+func (n entrance) whyStandIn() string {
+	if n.front == "" {
+		return "the interface that clients use is unknown, so the firewall was only tested on " + n.ifname
+	}
+	return fmt.Sprintf("%s has no carrier, address or route to test with, so the firewall was only tested on %s",
+		n.front, n.ifname)
+}
+
+// reportUntested adds a note for tests that couldn't be run as they should, so that nobody takes them for passed.
+func (e *examination) reportUntested() {
+	if len(e.Host.Firewall.NFT) == 0 {
+		return
+	}
+	plan := e.plan()
+	if len(plan.skipped) > 0 {
+		first := plan.skipped[0]
+		title := "the firewall may drop " + first.what
+		if len(plan.skipped) > 1 {
+			title += " and others"
+		}
+		e.found("firewall-unclear", title, "the doctor cannot test that, because "+first.why, traceRemedy)
+	}
+	if t, found := slicesx.Find(plan.list, func(t test) bool { return t.entrance.standsIn() }); found {
+		title := fmt.Sprintf("the firewall may drop %s on %s", t.what, t.entrance.path())
+		e.found("firewall-unclear", title, t.entrance.whyStandIn(), traceRemedy)
+	}
+}
