@@ -45,6 +45,11 @@ func (e *examination) admissionOf(r request) admission {
 	return doubt("no test packet has passed the firewall")
 }
 
+// isAdmitted returns a function that reports whether the firewall leaves a request's port in one of these states.
+func (e *examination) isAdmitted(states ...ClientPortState) func(request) bool {
+	return func(r request) bool { return slices.Contains(states, e.admissionOf(r).state) }
+}
+
 // Ports is what the firewall of this host does with the requests for a block, or would do if this host were master.
 // Package eligibility decides which of these ports are for clients.
 type Ports struct {

@@ -10,31 +10,16 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// FamilyGap is a tracked port that clients reach in one IP family of its block, but not in the other.
-type FamilyGap struct{ What, Evidence, Remedy string }
-
 // webPorts are the ports of HTTP and HTTPS.
 var webPorts = []uint16{80, 443}
 
-// familyGaps returns the gaps of all tracked servers, except for those that count as closed anyway.
-func (e *examination) familyGaps() (all []FamilyGap) {
-	for _, v := range e.blocks() {
-		for _, s := range trackedServers(e.Config, v) {
-			gap, found := e.familyGap(v, s)
-			if found && e.clientPort(v, s).State != Closed {
-				all = slicesx.Include(all, gap)
-			}
-		}
-	}
-	return all
-}
-
-func (e *examination) familyGap(v config.VRRP, s trackedServer) (gap FamilyGap, found bool) {
+// familyGap returns the gap if clients reach a tracked port in one IP family of its block, but not in the other.
+func (e *examination) familyGap(v config.VRRP, s trackedServer) (gap Gap, found bool) {
 	vips := e.clientAddresses(v)
 	served := slicesx.Filter(vips, netip.Addr.Is4)
 	unserved := slicesx.Filter(vips, netip.Addr.Is6)
 	if len(served) == 0 || len(unserved) == 0 {
-		return FamilyGap{}, false
+		return Gap{}, false
 	}
 	port := s.at.Port()
 	if !e.mayServe(s.protocol, served, port) {
@@ -45,7 +30,7 @@ func (e *examination) familyGap(v config.VRRP, s trackedServer) (gap FamilyGap, 
 	otherTCPPort := s.protocol == "tcp" && !slices.Contains(webPorts, port)
 	forMonitoring := otherTCPPort && (s.asksHTTP || slices.ContainsFunc(e.testedPorts(v, s), servesFamily))
 	if !onlyOne || forMonitoring {
-		return FamilyGap{}, false
+		return Gap{}, false
 	}
 	return e.describeGap(s.protocol, unserved, port), true
 }
@@ -76,7 +61,7 @@ func (e *examination) mayFindSocket(r request) bool {
 }
 
 // describeGap explains why the addresses of one family are not served at a port.
-func (e *examination) describeGap(protocol string, unserved []netip.Addr, port uint16) FamilyGap {
+func (e *examination) describeGap(protocol string, unserved []netip.Addr, port uint16) Gap {
 	family := "IPv6"
 	nginx := fmt.Sprintf("listen [::]:%d", port)
 	if unserved[0].Is4() {
@@ -89,10 +74,11 @@ func (e *examination) describeGap(protocol string, unserved []netip.Addr, port u
 		if e.mayFindSocket(r) {
 			closed := e.admissionOf(r)
 			what += "the firewall drops " + closed.what
-			return FamilyGap{What: what, Evidence: closed.evidence, Remedy: closed.remedy}
+			return Gap{id: "one-family", What: what, Evidence: closed.evidence, Remedy: closed.remedy}
 		}
 	}
-	gap := FamilyGap{
+	gap := Gap{
+		id:       "one-family",
 		What:     what + "nothing listens on " + netip.AddrPortFrom(unserved[0], port).String(),
 		Evidence: e.listenersAt(protocol, port),
 		Remedy:   "let the server listen on " + family + " too",
@@ -101,10 +87,4 @@ func (e *examination) describeGap(protocol string, unserved []netip.Addr, port u
 		gap.Remedy += fmt.Sprintf(": use bind :::%d v4v6 in HAProxy, or add %s in nginx", port, nginx)
 	}
 	return gap
-}
-
-func (e *examination) reportFamilyGaps() {
-	for _, gap := range e.familyGaps() {
-		e.found("one-family", gap.What, gap.Evidence, gap.Remedy)
-	}
 }

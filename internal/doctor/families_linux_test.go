@@ -41,9 +41,9 @@ func TestEachFamilyIsJudgedByItself(t *testing.T) {
 				w.listenInOneFamily(at)
 			}
 			found := w.inspect()
-			remedy := join(found.FamilyGaps, ", ", func(gap FamilyGap) string { return gap.Remedy })
+			remedy := join(found.Gaps, ", ", func(gap Gap) string { return gap.Remedy })
 			if (remedy == "") != (c.remedy == "") || !strings.Contains(remedy, c.remedy) {
-				t.Errorf("got %+v, want the remedy %q", found.FamilyGaps, c.remedy)
+				t.Errorf("got %+v, want the remedy %q", found.Gaps, c.remedy)
 			}
 			if found.ClientPorts[0].State == Closed || len(found.Ports["edge"].Closed) > 0 {
 				t.Errorf("the port counts as closed: %+v", found)

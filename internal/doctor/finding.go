@@ -74,7 +74,7 @@ func Examine(in Input) []Finding {
 	e.listening()
 	e.networks()
 	e.reportTrackedServers()
-	e.reportFamilyGaps()
+	e.reportGaps()
 	e.publishedPorts()
 	kernel.modules()
 	kernel.ipvsSysctls()

@@ -78,7 +78,7 @@ func TestEveryKindHasATestThatMakesTheFault(t *testing.T) {
 	}
 	made := literals(t, clusterFaults)
 	allFaults := slices.Concat(
-		hostFaults, ipv6Faults, anycastFaults, clientPortFaults, firewallFaults, connectionFaults,
+		hostFaults, ipv6Faults, anycastFaults, clientPortFaults, gapFaults, firewallFaults, connectionFaults,
 		segmentFaults, machineFaults, kernelFaults, markFaults, ipvsFaults, networkFaults,
 	)
 	for _, f := range allFaults {

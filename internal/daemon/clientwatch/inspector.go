@@ -71,11 +71,11 @@ func confirmedPorts(before, now map[string]doctor.Ports) map[string]doctor.Ports
 	return all
 }
 
-// confirmedGaps omits the gaps that were found only just now, because servers and firewalls set up one family after the
-// other.
-func confirmedGaps(before, now []doctor.FamilyGap) (all []Mistake) {
+// confirmedGaps omits the gaps that were found only just now, because servers and firewalls set up one VIP or IP
+// family after the other.
+func confirmedGaps(before, now []doctor.Gap) (all []Mistake) {
 	for _, gap := range now {
-		same := func(old doctor.FamilyGap) bool { return old.What == gap.What }
+		same := func(old doctor.Gap) bool { return old.What == gap.What }
 		if slices.ContainsFunc(before, same) {
 			all = append(all, Mistake{Text: gap.What + phrase.Remedy(gap.Remedy)})
 		}
@@ -91,7 +91,7 @@ type Inspector struct {
 	conntrack    conntrackWatch
 	firewall     firewallTest
 	ports        map[string]doctor.Ports // of the last inspection
-	gaps         []doctor.FamilyGap      // of the last inspection
+	gaps         []doctor.Gap            // of the last inspection
 	exempt       map[netip.AddrPort]bool // see desired.Firewall
 	exemptTooBig map[netip.Addr]bool
 }
@@ -160,8 +160,8 @@ func (i *Inspector) inspectPorts(ctx context.Context, now time.Time, c *config.C
 		},
 	}
 	result.Mistakes = i.servers.examine(ctx, c, result.ClientPorts)
-	result.Mistakes = append(result.Mistakes, confirmedGaps(i.gaps, found.FamilyGaps)...)
-	i.gaps = found.FamilyGaps
+	result.Mistakes = append(result.Mistakes, confirmedGaps(i.gaps, found.Gaps)...)
+	i.gaps = found.Gaps
 	return result
 }
 

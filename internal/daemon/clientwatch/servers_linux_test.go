@@ -100,8 +100,8 @@ func TestMisdirectedTrackerGetsTheSentenceOfCheck(t *testing.T) {
 	}
 }
 
-func TestFamilyGapCountsAtItsSecondInspection(t *testing.T) {
-	gaps := []doctor.FamilyGap{{What: "no IPv6", Remedy: "listen"}}
+func TestGapCountsAtItsSecondInspection(t *testing.T) {
+	gaps := []doctor.Gap{{What: "no IPv6", Remedy: "listen"}}
 	if got := confirmedGaps(nil, gaps); got != nil {
 		t.Errorf("at the first inspection: %+v", got)
 	}

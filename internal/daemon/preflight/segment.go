@@ -21,7 +21,7 @@ const listenFor = 3 * time.Second
 
 // warnedFindings are the findings of the doctor that matter before haldir runs.
 var warnedFindings = []string{
-	"interface-is-port", "not-listening", "not-listening-yet", "one-family",
+	"interface-is-port", "not-listening", "not-listening-yet", "vip-port-closed", "one-family",
 	"firewall-vrrp", "firewall-peers", "firewall-service", "firewall-close", "firewall-untested", "ipvs-conntrack",
 	"firewall-takeover", "tracker-docker-proxy",
 }

@@ -1,0 +1,70 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// Gap is a tracked port that clients can reach on some of a block's VIPs, but not on all. It's a warning rather than an
+// outage, because haldir can't tell which VIPs the clients use.
+type Gap struct {
+	id                     string // the kind of finding
+	What, Evidence, Remedy string
+}
+
+// gaps returns at most one gap for each tracked server, and none for a server that counts as closed anyway.
+func (e *examination) gaps() (all []Gap) {
+	for _, v := range e.blocks() {
+		for _, s := range trackedServers(e.Config, v) {
+			gap, found := e.familyGap(v, s)
+			if !found {
+				gap, found = e.vipGap(v, s)
+			}
+			if found && e.clientPort(v, s).State != Closed {
+				all = slicesx.Include(all, gap)
+			}
+		}
+	}
+	return all
+}
+
+// vipGap returns the gap if the firewall closes a tracked port on one VIP, but not on another.
+func (e *examination) vipGap(v config.VRRP, s trackedServer) (gap Gap, found bool) {
+	tracked, others := e.listenedRequests(v, s)
+	r, found := e.closedAtOneVIP(tracked)
+	onSameVIP := slicesx.Filter(others, func(other request) bool { return other.to.Addr() == r.to.Addr() })
+	if !found || e.mayBeForMonitoring(v, s, onSameVIP) {
+		return Gap{}, false
+	}
+	closed := e.admissionOf(r)
+	port := PortName(r.to.Port(), r.protocol)
+	return Gap{
+		id:       "vip-port-closed",
+		What:     fmt.Sprintf("port %s is closed on one VIP: the firewall drops %s", port, closed.what),
+		Evidence: closed.evidence,
+		Remedy: fmt.Sprintf("if no client uses %s, bind the server only to the addresses they do use; otherwise: %s",
+			r.to.Addr(), closed.remedy),
+	}, true
+}
+
+// closedAtOneVIP takes the requests for one port, and returns one that the firewall drops although another may pass.
+// It ignores a closed gateway address (see decisive), and leaves it to familyGap to compare IPv4 with IPv6.
+func (e *examination) closedAtOneVIP(requests []request) (closed request, found bool) {
+	passing := slicesx.Filter(requests, e.isAdmitted(Open, Doubtful))
+	return slicesx.Find(e.decisive(requests), func(r request) bool {
+		competes := func(other request) bool {
+			return other.to.Addr().Is4() == r.to.Addr().Is4() || e.isSideAddress(other.to.Addr())
+		}
+		return e.admissionOf(r).state == Closed && slices.ContainsFunc(passing, competes)
+	})
+}
+
+// reportGaps adds a finding for each gap.
+func (e *examination) reportGaps() {
+	for _, gap := range e.gaps() {
+		e.found(gap.id, gap.What, gap.Evidence, gap.Remedy)
+	}
+}
