@@ -111,6 +111,8 @@ import (
 //	anycast  like the earlier story of that name, but anycast.json now includes the cause of the withdrawal
 //	paused   lvs1 freezes for less than max_pause, takes the VIP back and remembers when it paused
 //
+// 0.11.0 added no fields, so it only has the stories that every release records.
+//
 // Files of unexported types are in testdata/releases of their packages. testdata/earlier has files of 0.1.0 for the
 // configuration of these tests, and in unconfirmed those of 0.2.0.
 
