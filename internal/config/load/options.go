@@ -29,6 +29,8 @@ type Options struct {
 	// KernelName returns the main name of the interface with this main or alternative name. Nil means
 	// that there are no alternative names.
 	KernelName func(ifname string) string
+	// IsDummy reports whether this host has a dummy interface with this name. Nil means that it has none.
+	IsDummy func(ifname string) bool
 	// Awaited reports whether a director may wait for a missing interface. If so, the missing interface is only a
 	// warning. Nil makes every missing interface an error.
 	Awaited func(ifname string) bool

@@ -48,6 +48,7 @@ func (f File) Options(director bool) load.Options {
 		Program:    script.SafeCommand,
 		Runnable:   script.Runnable,
 		KernelName: netif.KernelName,
+		IsDummy:    netif.IsDummy,
 	}
 	if director {
 		options.Interfaces = load.HostInterfaces

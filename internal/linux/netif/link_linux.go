@@ -102,3 +102,9 @@ func KernelName(ifname string) string {
 	}
 	return link.Attrs().Name
 }
+
+// IsDummy reports whether an interface exists and is a dummy interface.
+func IsDummy(ifname string) bool {
+	link, err := netlink.LinkByName(ifname)
+	return err == nil && link.Type() == "dummy"
+}

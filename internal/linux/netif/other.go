@@ -17,6 +17,9 @@ func Links(context.Context) ([]Link, error) { return nil, errOtherSystem }
 // KernelName returns ifname, because other systems have no alternative names.
 func KernelName(ifname string) string { return ifname }
 
+// IsDummy returns false, because other systems have no dummy interfaces.
+func IsDummy(string) bool { return false }
+
 // Watch requires Linux.
 func Watch(context.Context, func(Event)) error { return errOtherSystem }
 
