@@ -64,9 +64,6 @@ var interruptions = []interruption{
 
 func TestConnectionsThroughIPVSSurvivePauses(t *testing.T) {
 	testenv.IPVS(t)
-	// The takeover waits only 50 ms for the relay's rules, and the test VM needs half of that. Polling the status at that
-	// moment would take the only CPU away from them.
-	const quietTakeover = 1500 * time.Millisecond
 	for _, forward := range []string{ForwardDR, ForwardNAT} {
 		t.Run(forward, func(t *testing.T) {
 			k := newKeeping(t, keepingSetup{forward: forward, linger: "1m", maxPause: 5 * time.Second, service: checked})
@@ -75,7 +72,6 @@ func TestConnectionsThroughIPVSSurvivePauses(t *testing.T) {
 			for i, pause := range interruptions {
 				stop := k.keepBusy(first)
 				k.must(pause.begin(k.d1))
-				k.must(syncx.Sleep(t.Context(), quietTakeover))
 				k.awaitState(k.d2, "master")
 				meanwhile := k.open()
 				stopMeanwhile := k.keepBusy(meanwhile)
