@@ -40,19 +40,17 @@ func (e *examination) entranceOf(vip netip.Addr, servers []config.Real) entrance
 		standIns = append(standIns, e.Host.Ways[servers[0].Address].Interface)
 	}
 	for _, ifname := range standIns {
-		if client := e.clientOn(ifname, block, vip); client.IsValid() {
+		link, _ := e.Host.Link(ifname)
+		if client := e.clientOn(ifname, block, vip); client.IsValid() && carries(link) && !link.Loopback {
 			return entrance{front: front, ifname: ifname, client: client}
 		}
 	}
 	return entrance{front: front, ifname: front}
 }
 
-// clientOn makes up a client of a VIP whose packets arrive on an interface. The result is invalid if the interface is
-// unfit for a test.
+// clientOn makes up a client of a VIP whose packets arrive on an interface. The result is invalid if this host
+// couldn't route such packets.
 func (e *examination) clientOn(ifname string, block config.VRRP, vip netip.Addr) netip.Addr {
-	if link, _ := e.Host.Link(ifname); !carries(link) || link.Loopback {
-		return netip.Addr{}
-	}
 	if client := e.unusedAddress(ifname, vip); client.IsValid() {
 		return client
 	}
@@ -63,8 +61,8 @@ func (e *examination) clientOn(ifname string, block config.VRRP, vip netip.Addr)
 	}
 	placed, _ := slicesx.Find(block.Placed(), func(a config.ExtraAddress) bool { return a.Prefix.Addr() == vip })
 	client, _ := slicesx.Find(nearbyClients(placed.Prefix), func(client netip.Addr) bool {
-		route := e.Host.Ways[client]
-		return route.Interface == ifname && !route.Local && !e.isKnownHost(client)
+		route, routed := e.Host.Ways[client]
+		return routed && route.Interface == ifname && !route.Local && !e.isKnownHost(client)
 	})
 	return client
 }

@@ -176,6 +176,11 @@ func TestSkippedTestsAreNotTakenForPassed(t *testing.T) {
 			in.Segment = &facts.Segment{} // as after tests for other listeners
 			return in
 		},
+		"a stand-in that shows no need": func(w *ward) Input {
+			w.loadRules("flush ruleset", "nft", "-f", "-")
+			w.nft(dropInputExcept("iifname eth0 accept\n" + dropInvalid + letWeb))
+			return w.clientPortInput()
+		},
 		"legacy iptables": func(w *ward) Input {
 			return Input{Config: w.cfg, Host: &facts.Host{Firewall: firewall.Tables{Legacy: []string{"ip filter"}}}}
 		},
@@ -212,6 +217,60 @@ func TestSkippedTestsAreNotTakenForPassed(t *testing.T) {
 	}
 	if got := ForecastListeners(in); len(got.Untested) > 0 {
 		t.Errorf("after a complete test, got %+v", got)
+	}
+}
+
+func TestInconclusiveDRServiceDoesNotKeepTrackingFromNAT(t *testing.T) {
+	testenv.HostOnly(t)
+	w := outerBackup.host(t, "dr")
+	const natService = `[[service]]
+name = "inner"
+listen = ["192.0.2.100:81"]
+forward = "nat"
+real = [{ address = "192.0.2.11" }]
+`
+	w.cfg = loadConfig(t, "d1", fmt.Sprintf(outerText, "eth0", outerBackup.vip, "dr")+natService)
+	w.sysctl("net/ipv4/conf/eth0/forwarding", "1")
+	w.nft(dropInputExcept("ct state established accept\ntcp dport 81 accept\niifname outer " + letWeb))
+	w.nft("table inet g { chain c { type filter hook forward priority 0; policy drop; ct state established accept; }; }")
+	if !w.inspect().NeedsTracking {
+		t.Error("NAT doesn't get connection tracking")
+	}
+}
+
+// The need for tracking lasts until haldir stops, so a stand-in mustn't cause it while a link flaps.
+func TestLinkThatIsDownGetsNoStandIn(t *testing.T) {
+	testenv.HostOnly(t)
+	w := outerLayout{vip: "203.0.113.100/24", own: "203.0.113.2/24"}.host(t, "nat")
+	w.nft(chain("forward", "drop", "oifname outer accept\nct state established accept"))
+	w.changeLink("outer", netlink.LinkSetDown)
+	if found := w.inspect(); found.NeedsTracking || !found.Ports["edge"].Incomplete {
+		t.Errorf("got %+v, want no tracking and an incomplete test", found)
+	}
+}
+
+func TestSkippedTestDoesNotDiscardTheResultsOfOthers(t *testing.T) {
+	testenv.HostOnly(t)
+	w := director(t, "dr")
+	w.cfg.Services[0].Protocol = "udp"
+	w.removeAddress("eth0", "2001:db8::2/64")
+	installed(firewalls.UFW)(w)
+	if found := w.inspect(); found.Exempt == nil || !found.ExemptTooBig[netip.MustParseAddr("192.0.2.100")] {
+		t.Errorf("got %+v, want the exemption for IPv4", found)
+	}
+}
+
+// The daemon doesn't know where the clients of an anycast VIP arrive.
+func TestAnycastServiceGetsExemptionsButNoGuessedRemedy(t *testing.T) {
+	testenv.HostOnly(t)
+	w := director(t, "dr")
+	_, service, _ := strings.Cut(fmt.Sprintf(outerText, "", "", "dr"), "[[service]]")
+	w.cfg = loadConfig(t, "d1", "[[anycast]]\nname = 'edge'\ninterface = 'any0'\naddresses = ['203.0.113.100/32']\n"+
+		"[[service]]"+service+"check = { type = 'tcp' }\n")
+	w.addCable("any0", "203.0.113.100/32")
+	w.nft(dropInputExcept(dropInvalid))
+	if found := w.inspect(); !found.Exempt[outerWeb] || len(found.ClientPorts) > 0 {
+		t.Errorf("got %+v, want an exemption and no closed port", found)
 	}
 }
 

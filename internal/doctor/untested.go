@@ -20,12 +20,16 @@ func (e *examination) hasFirewall() bool {
 	return len(tables.NFT) > 0 || len(tables.Legacy) > 0 || tables.Unread
 }
 
-// testedAllClients reports whether every test for the packets of clients has run. Only then does the absence of a drop
-// mean that the firewall needs nothing from haldir.
+// testedAllClients reports whether every test for the packets of clients has run, and on the right interface. Only then
+// does the absence of a drop mean that the firewall needs nothing from haldir.
 func (e *examination) testedAllClients() bool {
+	plan := e.plan()
 	traced := e.Segment != nil && e.Segment.Untraced == "" && len(e.Host.Firewall.Legacy) == 0
-	return traced && !slices.ContainsFunc(e.plan().skipped, skippedTest.ofClient)
+	skipped := slices.ContainsFunc(plan.skipped, skippedTest.ofClient) || len(plan.list) > maxTests
+	return traced && !skipped && !slices.ContainsFunc(plan.list, test.usesStandIn)
 }
+
+func (t test) usesStandIn() bool { return t.entrance.standsIn() }
 
 // repliesUntested reports whether the replies of a listener's real servers pass through this host's firewall, and no
 // test has shown what it does to them.
@@ -50,9 +54,13 @@ func (n entrance) whyStandIn() string {
 	if n.front == "" {
 		return "the interface that clients use is unknown, so the firewall was only tested on " + n.ifname
 	}
-	return fmt.Sprintf("%s has no carrier, address or route to test with, so the firewall was only tested on %s",
-		n.front, n.ifname)
+	return fmt.Sprintf("the firewall was tested on %s instead of %s, where this node had no network to test from",
+		n.ifname, n.front)
 }
+
+// standInRemedy is the remedy if a test was inconclusive because it used a stand-in.
+const standInRemedy = "make sure that the port is open on that interface; " +
+	"haldir tests it there once this node has a route to its clients, which is usually when it becomes master"
 
 // reportUntested adds a note for tests that couldn't be run as they should, so that nobody takes them for passed.
 func (e *examination) reportUntested() {
@@ -68,8 +76,11 @@ func (e *examination) reportUntested() {
 		}
 		e.found("firewall-unclear", title, "the doctor cannot test that, because "+first.why, traceRemedy)
 	}
-	if t, found := slicesx.Find(plan.list, func(t test) bool { return t.entrance.standsIn() }); found {
+	inconclusive := func(t test) bool {
+		return t.usesStandIn() && t.ofClient() && e.admissionOf(t.request).state == Doubtful
+	}
+	if t, found := slicesx.Find(plan.list, inconclusive); found {
 		title := fmt.Sprintf("the firewall may drop %s on %s", t.what, t.entrance.path())
-		e.found("firewall-unclear", title, t.entrance.whyStandIn(), traceRemedy)
+		e.found("firewall-unclear", title, t.entrance.whyStandIn(), standInRemedy)
 	}
 }
