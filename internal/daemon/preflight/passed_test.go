@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -36,6 +37,16 @@ func TestOnlyTestsWithAClearResultCountAsPassed(t *testing.T) {
 		}
 		if got := strings.Join(subjects, " "); got != test.want {
 			t.Errorf("%s: passed %q, want %q", name, got, test.want)
+		}
+	}
+}
+
+// Both haldir init and haldir check --director print these findings.
+func TestFirewallThatCouldNotBeTestedIsAFinding(t *testing.T) {
+	for untraced, want := range map[string]bool{"": false, "no /dev/net/tun": true} {
+		s := Segment{in: doctor.Input{Config: configtest.Pair("lvs1"), Segment: &facts.Segment{Untraced: untraced}}}
+		if got := slices.ContainsFunc(s.Findings(), doctor.Finding.IsOfFirewall); got != want {
+			t.Errorf("untraced %q: got a finding: %v, want %v", untraced, got, want)
 		}
 	}
 }

@@ -90,11 +90,17 @@ func (s Segment) FreeRouterID(vip netip.Addr) (id uint8, found bool) {
 	return freeRouterID(nil, vip, s.in.Segment.Adverts)
 }
 
-// Findings returns the findings of the doctor that matter before haldir runs.
+// Findings returns the findings of the doctor that matter before haldir runs, and one more if the firewall couldn't be
+// tested.
 func (s Segment) Findings() []doctor.Finding {
-	return slicesx.Filter(doctor.Examine(s.in), func(f doctor.Finding) bool {
+	all := slicesx.Filter(doctor.Examine(s.in), func(f doctor.Finding) bool {
 		return slices.Contains(warnedFindings, f.ID)
 	})
+	if heard := s.in.Segment; heard != nil && heard.Untraced != "" {
+		title := "cannot test the firewall, so it may drop packets: " + heard.Untraced
+		all = append(all, doctor.Finding{ID: "firewall-unclear", Title: title})
+	}
+	return all
 }
 
 // warnings warns if unrelated virtual routers use a router_id of this node, if this node's firewall drops packets
@@ -111,10 +117,6 @@ func (s Segment) warnings() config.Diagnostics {
 	}
 	for _, f := range s.Findings() {
 		found = append(found, config.Diagnostic{File: cfg.Files[0], Message: f.Title + phrase.Remedy(f.Remedy)})
-	}
-	if why := heard.Untraced; why != "" {
-		text := "cannot test the firewall, so it may drop packets: " + why
-		found = append(found, config.Diagnostic{File: cfg.Files[0], Message: text})
 	}
 	for _, u := range heard.Unknown {
 		text := fmt.Sprintf("cannot read %s, so the VIP or router_id may already be in use: %s", u.What, u.Reason)
