@@ -31,6 +31,9 @@ func (e *examination) gaps() (all []Gap) {
 	return all
 }
 
+// onPurpose precedes the command that opens a port on one VIP.
+const onPurpose = `if that's on purpose, see "Closed ports on the master" in docs/reference/status.md; otherwise: `
+
 // vipGap returns the gap if the firewall closes a tracked port on one VIP, but not on another.
 func (e *examination) vipGap(v config.VRRP, s trackedServer) (gap Gap, found bool) {
 	tracked, others := e.listenedRequests(v, s)
@@ -45,8 +48,7 @@ func (e *examination) vipGap(v config.VRRP, s trackedServer) (gap Gap, found boo
 		id:       "vip-port-closed",
 		What:     fmt.Sprintf("port %s is closed on one VIP: the firewall drops %s", port, closed.what),
 		Evidence: closed.evidence,
-		Remedy: fmt.Sprintf("if no client uses %s, bind the server only to the addresses they do use; otherwise: %s",
-			r.to.Addr(), closed.remedy),
+		Remedy:   onPurpose + closed.remedy,
 	}, true
 }
 
