@@ -20,8 +20,8 @@ jobs:
     name: ${{ matrix.name }}
     strategy:
       fail-fast: false
-      # Together these jobs do the work of .ci/run, and of test-sequences, test-moves and test-dr-row.
-      # With PACKAGES, testrun leaves out the targets of chores.go.
+      # Together these jobs do the work of .ci/run and several of the release steps.
+      # With PACKAGES, test-all doesn't run the linters.
       matrix:
         include:
           - name: short
@@ -33,8 +33,10 @@ jobs:
             run: make lint-all
           - name: sequences
             run: make test-sequences test-moves
+          - name: without-root
+            run: make test-without-root
           - name: packages
-            run: make tools-all test-packages
+            run: make test-packages
           - name: acceptance
             run: make tools-all test-dr-row
           - name: long-cmd

@@ -47,15 +47,6 @@ func (h here) run(ctx context.Context, r *runner, tests []name) (*testjson.Execu
 	return r.scan(cmd)
 }
 
-// withoutRoot runs the short tests on this machine's kernel, as an ordinary user.
-type withoutRoot struct{}
-
-func (withoutRoot) run(ctx context.Context, r *runner, tests []name) (*testjson.Execution, error) {
-	args := append([]string{"go"}, r.goTestArgs("-short", tests)...)
-	cmd := exec.CommandContext(ctx, "scripts/without-root", args...)
-	return r.scan(cmd)
-}
-
 // goTestArgs returns the arguments of the go command that runs the tests, or all if the list is empty.
 func (r *runner) goTestArgs(mode string, tests []name) []string {
 	args := []string{"test", "-json", "-vet=off", "-p=" + parallelism, "-timeout=" + packageTimeout.String(), mode}

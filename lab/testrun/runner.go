@@ -27,9 +27,9 @@ type runner struct {
 	packages []string // all if empty
 	lacks    lacks
 
-	found      outcomes // the results of all tests and chores so far
+	found      outcomes // the results of the tests so far, and of make lint
 	whySkipped map[name]string
-	chores     chores
+	linting    sync.WaitGroup
 	activity   *activity
 
 	mu         sync.Mutex // guards the fields below
