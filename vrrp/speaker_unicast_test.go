@@ -162,6 +162,7 @@ func TestReceiveChecksChangeAtRunTime(t *testing.T) {
 		cfg = unicast(100)
 		cfg.MinTTL = 255
 		b.setRouters(cfg)
+		w.discardEvents() // Set returns before the loop has applied the new config
 		got = inject()
 		if got.Received != 1 || got.Dropped["TTL below the minimum"] != 1 {
 			w.Errorf("received %d, dropped %v, want one below the minimum", got.Received, got.Dropped)

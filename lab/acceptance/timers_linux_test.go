@@ -42,7 +42,7 @@ func (r recipe) afterVerdict() time.Duration {
 // rise returns how long a server that works again may take to pass all its checks.
 func (r recipe) rise() (longest time.Duration) {
 	for _, c := range r.checks() {
-		longest = max(longest, c.Timeout+c.Every+time.Duration(c.Rise-1)*everyDoubt(c))
+		longest = max(longest, c.Timeout+everyDown(c)+time.Duration(c.Rise-1)*everyDoubt(c))
 	}
 	return longest
 }
@@ -51,7 +51,7 @@ func (r recipe) rise() (longest time.Duration) {
 func (r recipe) dampedRise() time.Duration {
 	const mostDamping = 8
 	c := r.check()
-	return c.Every + time.Duration(mostDamping*c.Rise-1)*everyDoubt(c)
+	return everyDown(c) + time.Duration(mostDamping*c.Rise-1)*everyDoubt(c)
 }
 
 // comeback returns how long the preferred node may take to get the address again, once nothing is wrong with it.
@@ -61,6 +61,8 @@ func (r recipe) comeback() time.Duration {
 }
 
 func everyDoubt(c config.Check) time.Duration { return cmp.Or(c.EveryDoubt, c.Every) }
+
+func everyDown(c config.Check) time.Duration { return cmp.Or(c.EveryDown, c.Every) }
 
 func TestBoundsAreTheTimesOfTheManual(t *testing.T) {
 	const ms = time.Millisecond
