@@ -3,6 +3,8 @@ package lab
 import (
 	"os"
 	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // TestMain also runs the helper process of a test, which starts it from this binary.
@@ -10,7 +12,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == killedLab {
 		os.Exit(waitToBeKilled())
 	}
-	status := m.Run()
+	status := testenv.WatchRaces(m).Run()
 	if buildFolder != "" {
 		_ = os.RemoveAll(buildFolder)
 	}

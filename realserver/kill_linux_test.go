@@ -59,7 +59,7 @@ func TestKernelStateIsCorrectAfterCrashAtAnySystemCall(t *testing.T) {
 			}
 			cmd := exec.Command("/proc/self/exe")
 			order := fmt.Sprintf("%s=%s %s", actVariable, what, v.StateDir)
-			cmd.Env = append(os.Environ(), order, "GORACE=atexit_sleep_ms=0")
+			cmd.Env = append(os.Environ(), order)
 			killed, err := killAt(cmd, at)
 			v.must(story, err)
 			v.arp.expectSilence(story)

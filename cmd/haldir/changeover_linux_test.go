@@ -39,7 +39,7 @@ var peerOf = map[string]string{"lvs1": "lvs2", "lvs2": "lvs1"}
 
 // newSite returns a site on which a program is haldir. That may be the test binary.
 func newSite(t *testing.T, program string) *testsite.Site {
-	return testsite.NewWith(t, program, actVariable+"=1", "GORACE=atexit_sleep_ms=0")
+	return testsite.NewWith(t, program, actVariable+"=1")
 }
 
 func newNetwork(t *testing.T, vip string) *network {

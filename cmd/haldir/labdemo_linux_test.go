@@ -50,7 +50,8 @@ func TestDemonstrationWithoutAGuestEndsAfterItsFirstPart(t *testing.T) {
 func TestDemonstrationWithoutRightsSaysWhyItNeedsAGuest(t *testing.T) {
 	testenv.Root(t)
 	cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "lab", "demo")
-	cmd.Env = []string{actVariable + "=1", guest.CacheVariable + "=" + t.TempDir()} // without PATH, no guest starts
+	// Without PATH, no guest starts.
+	cmd.Env = []string{actVariable + "=1", guest.CacheVariable + "=" + t.TempDir(), testenv.RaceEnvironment()}
 	var out []byte
 	var err error
 	osthread.Do(func() {

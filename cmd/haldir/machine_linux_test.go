@@ -135,7 +135,7 @@ func (m *machine) start(sys *syscall.SysProcAttr, args ...string) (*exec.Cmd, *b
 func (m *machine) command(sys *syscall.SysProcAttr, args ...string) (*exec.Cmd, *bytes.Buffer) {
 	var output bytes.Buffer
 	cmd := exec.Command("/proc/self/exe", args...)
-	cmd.Env = append(os.Environ(), actVariable+"=1", "GORACE=atexit_sleep_ms=0")
+	cmd.Env = append(os.Environ(), actVariable+"=1")
 	cmd.Stdout = &output
 	cmd.Stderr = &output
 	cmd.SysProcAttr = sys

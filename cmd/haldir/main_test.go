@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // The exit statuses that the documentation promises.
@@ -23,7 +25,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(actVariable) != "" {
 		main()
 	}
-	os.Exit(m.Run())
+	os.Exit(testenv.WatchRaces(m).Run())
 }
 
 // haldir runs a command inside the test process.

@@ -318,7 +318,7 @@ mount --bind /run/user-systemctl /bin/systemctl
 find "$1" -depth -type d -exec rmdir {} \;
 `
 
-var systemdVariables = []string{"XDG_RUNTIME_DIR=/run/user/0", actVariable + "=1", "GORACE=atexit_sleep_ms=0"}
+var systemdVariables = []string{"XDG_RUNTIME_DIR=/run/user/0", actVariable + "=1"}
 
 func (lan *network) boot(node, home string) *container {
 	lan.Helper()

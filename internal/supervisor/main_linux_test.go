@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // actVariable makes the test binary act as a process of a node.
@@ -33,7 +35,7 @@ const runDirVariable = "HALDIR_TEST_RUN_DIR"
 func TestMain(m *testing.M) {
 	switch role := Role(os.Getenv(actVariable)); role {
 	case "":
-		goleak.VerifyTestMain(m)
+		goleak.VerifyTestMain(testenv.WatchRaces(m))
 	case Supervisor:
 		os.Exit(actSupervisor())
 	default:
@@ -183,9 +185,7 @@ func actSupervisor() int {
 // actor returns the command for an actor that reports to out.
 func actor(role Role, out *os.File, onTerm string) *exec.Cmd {
 	cmd := exec.Command("/proc/self/exe")
-	// With the race detector, each process would sleep for a second at its end.
 	cmd.Env = append(os.Environ(),
-		"GORACE=atexit_sleep_ms=0",
 		actVariable+"="+string(role),
 		onTermVariable+"="+onTerm,
 	)

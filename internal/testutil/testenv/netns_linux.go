@@ -30,10 +30,10 @@ func Main(m *testing.M) int {
 			println("setting up lo:", err.Error())
 			return 1
 		}
-		return m.Run()
+		return WatchRaces(m).Run()
 	}
 	if Rights() != nil {
-		return m.Run()
+		return WatchRaces(m).Run()
 	}
 
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)

@@ -32,7 +32,8 @@ func New(t *testing.T) *Site {
 func NewWith(t *testing.T, program string, env ...string) *Site {
 	t.Helper()
 	const path = "PATH=/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
-	s := &Site{T: t, Program: program, Patience: testenv.Patience, env: append([]string{path}, env...)}
+	env = append([]string{path, testenv.RaceEnvironment()}, env...)
+	s := &Site{T: t, Program: program, Patience: testenv.Patience, env: env}
 	s.Switches = s.Host("switches")
 	return s
 }
