@@ -74,7 +74,7 @@ func (r *runner) sideBySide(ctx context.Context, jobs []guestJob) error {
 	var running sync.WaitGroup
 	for i, job := range jobs {
 		result := &results[i]
-		buffered := &runner{out: &result.output, lacks: r.lacks, activity: r.activity}
+		buffered := &runner{out: &result.output, seeds: r.seeds, lacks: r.lacks, activity: r.activity}
 		running.Go(func() {
 			result.execution, result.err = job.guest.run(ctx, buffered, job.tests)
 		})

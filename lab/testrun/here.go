@@ -44,6 +44,7 @@ func (h here) run(ctx context.Context, r *runner, tests []name) (*testjson.Execu
 	}
 	cmd := exec.CommandContext(ctx, "go", r.goTestArgs(mode, tests)...)
 	cmd.Env = append(os.Environ(), cgo, r.requiredHere(), "HALDIR_BINARY="+haldir)
+	cmd.Env = append(cmd.Env, r.seeds...)
 	return r.scan(cmd)
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -51,6 +52,7 @@ const (
 	passed
 	flaky // failed, then passed alone
 	failed
+	raced // never retried, because the race detector has no false alarms but may miss the race next time
 )
 
 // outcomes maps tests to their results.
@@ -73,8 +75,24 @@ func outcomesOf(e *testjson.Execution) outcomes {
 	for _, t := range e.Failed() {
 		found[nameOf(t)] = failed
 	}
+	for _, t := range e.Failed() {
+		if reportsRace(e.OutputLines(t)) {
+			found[nameOf(t)] = raced
+		}
+	}
+	for _, pkg := range e.Packages() {
+		if reportsRace(packageLog(e.Package(pkg))) {
+			found[name{pkg: pkg}] = raced
+		}
+	}
 	return found
 }
+
+// raceReport matches the race detector's report, and the line with which package testing fails a test because of it.
+// When tests run in parallel, the two can end up in the output of different tests.
+var raceReport = regexp.MustCompile(`WARNING: DATA RACE|race detected (during|outside of)`)
+
+func reportsRace(output []string) bool { return slices.ContainsFunc(output, raceReport.MatchString) }
 
 // nameOf returns the name of a test, or for a subtest the name of its top-level test.
 func nameOf(t testjson.TestCase) name {
@@ -153,6 +171,9 @@ func (o outcomes) of(want outcome) []name {
 // count returns the number of tests with this result.
 func (o outcomes) count(want outcome) int { return len(o.of(want)) }
 
+// failures returns the number of results that fail the run.
+func (o outcomes) failures() int { return o.count(failed) + o.count(raced) }
+
 // merge adds the results of another run.
 func (o outcomes) merge(other outcomes) {
 	for n, got := range other {
@@ -163,7 +184,7 @@ func (o outcomes) merge(other outcomes) {
 // mergeRepetition replaces the failure of n by the results of its repetition, which can include tests that
 // did not run the first time. It changes nothing if the repetition failed too, or ran no test.
 func (o outcomes) mergeRepetition(n name, again outcomes) {
-	if again.count(failed) > 0 || len(again) == 0 {
+	if again.failures() > 0 || len(again) == 0 {
 		return
 	}
 	o[n] = flaky

@@ -101,6 +101,7 @@ func TestTheLastLineCountsEachTestOnce(t *testing.T) {
 		{"p", "D"}: flaky,
 		{"p", "E"}: failed,
 		{"p", "F"}: leftToTestAll,
+		{"p", "G"}: raced,
 	}
 	here.merge(outcomes{{"p", "B"}: passed, {"p", "A"}: skipped})
 	var out bytes.Buffer
@@ -111,7 +112,8 @@ make test-all runs 1 tests more.
 skipped p C
 *** FLAKY *** p D failed, and passed when it was repeated alone: a bug to fix
 FAILED p E
-3 passed, 1 failed, 1 skipped
+FAILED p G: data race
+3 passed, 2 failed, 1 skipped
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Errorf("unexpected end (-want +got)\n%s", diff)
@@ -140,31 +142,78 @@ func TestRepetitionOfAPackageHasTheSameTests(t *testing.T) {
 	}
 }
 
-// TestAFailureIsRepeatedOnce runs the package in testdata.
-func TestAFailureIsRepeatedOnce(t *testing.T) {
+// runTestdata runs a package in testdata with the race detector. It returns the results by test, and the output.
+func runTestdata(t *testing.T, pkg string) (map[string]outcome, string) {
+	t.Helper()
 	testenv.Long(t)
 	t.Setenv("STORY_MARK", filepath.Join(t.TempDir(), "mark"))
 	var out bytes.Buffer
 	r := newRunner(&out)
-	story := []name{{pkg: "./testdata/story"}}
-	if _, err := r.runAndRecord(t.Context(), here{}, story); err != nil {
+	if _, err := r.runAndRecord(t.Context(), here{}, []name{{pkg: "./testdata/" + pkg}}); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}
-	const pkg = "github.com/haldir-lb/haldir/lab/testrun/testdata/story"
-	want := outcomes{
-		{pkg, "TestFailsOnce"}: flaky,
-		{pkg, "TestFails"}:     failed,
-		{pkg, "TestPasses"}:    passed,
+	results := make(map[string]outcome)
+	for n, result := range r.found {
+		results[n.test] = result
 	}
-	if diff := cmp.Diff(want, r.found); diff != "" {
-		t.Errorf("unexpected outcomes (-want +got)\n%s\n%s", diff, &out)
+	return results, out.String()
+}
+
+func TestAFailureIsRepeatedOnce(t *testing.T) {
+	got, out := runTestdata(t, "story")
+	want := map[string]outcome{"TestFailsOnce": flaky, "TestFails": failed, "TestPasses": passed}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("unexpected outcomes (-want +got)\n%s\n%s", diff, out)
 	}
-	if n := strings.Count(out.String(), "always"); n != 2 {
-		t.Errorf("the output has the failure's log %d times, want it after each run\n%s", n, &out)
+	if n := strings.Count(out, "always"); n != 2 {
+		t.Errorf("the output has the failure's log %d times, want it after each run\n%s", n, out)
 	}
-	if strings.Contains(out.String(), "TestPasses") {
-		t.Errorf("the output has a line for a short test that passed\n%s", &out)
+	if strings.Contains(out, "TestPasses") {
+		t.Errorf("the output has a line for a short test that passed\n%s", out)
 	}
+}
+
+func TestADataRaceFailsTheRunEvenIfARetryWouldPass(t *testing.T) {
+	got, out := runTestdata(t, "racy")
+	want := map[string]outcome{
+		"TestRaces":                 raced,
+		"TestFailsOnce":             flaky,
+		"TestStartsAChildThatRaces": passed,
+		"":                          raced, // the child's race counts against the package
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("unexpected outcomes (-want +got)\n%s\n%s", diff, out)
+	}
+	if n := strings.Count(out, "WARNING: DATA RACE"); n != 2 {
+		t.Errorf("the output has %d race reports, want both\n%s", n, out)
+	}
+}
+
+func TestARetryUsesTheSameSeeds(t *testing.T) {
+	for _, variable := range seedVariables {
+		t.Setenv(variable, "") // an outer run sets them
+	}
+	got, out := runTestdata(t, "seeded")
+	if got["TestFailsWithItsFirstSeeds"] != failed {
+		t.Errorf("the retry passed\n%s", out)
+	}
+}
+
+func TestARetryDoesNotForgiveARace(t *testing.T) {
+	t.Run("in a package that crashed", func(t *testing.T) {
+		found := outcomes{{pkg: "p"}: failed, {"p", "A"}: raced}
+		found.mergeRepetition(name{pkg: "p"}, outcomes{{"p", "A"}: passed})
+		if found.failures() != 1 {
+			t.Errorf("got %v, want the race", found)
+		}
+	})
+	t.Run("in the retry", func(t *testing.T) {
+		found := outcomes{{"p", "A"}: failed}
+		found.mergeRepetition(name{"p", "A"}, outcomes{{"p", "A"}: passed, {pkg: "p"}: raced})
+		if found.failures() != 1 {
+			t.Errorf("got %v, want a failure", found)
+		}
+	})
 }
 
 func TestRepeatedPackageIncludesItsFailedTests(t *testing.T) {

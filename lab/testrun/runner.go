@@ -25,6 +25,7 @@ type runner struct {
 	all      bool     // true for make test-all
 	strict   bool     // missing tools and a missing guest are errors
 	packages []string // all if empty
+	seeds    []string // the environment that makes a random test repeat itself on a retry
 	lacks    lacks
 
 	found      outcomes // the results of the tests so far, and of make lint
@@ -39,6 +40,7 @@ type runner struct {
 
 func newRunner(out io.Writer) *runner {
 	return &runner{
+		seeds:      drawSeeds(),
 		found:      make(outcomes),
 		whySkipped: make(map[name]string),
 		activity:   new(activity),

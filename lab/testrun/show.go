@@ -6,8 +6,8 @@ import (
 	"gotest.tools/gotestsum/testjson"
 )
 
-// show prints a line for each package when it ends, and the output of failed tests. If a package fails without a
-// failed test, such as after a data race between two tests, show prints the package's output.
+// show prints a line for each package when it ends, and the output of failed tests. It also prints the package's
+// own output if that explains a failure, as it does after a crash or a data race in a child process.
 type show struct {
 	*runner
 	testjson.EventFormatter
@@ -38,7 +38,7 @@ func (s show) Event(event testjson.TestEvent, e *testjson.Execution) error {
 		return s.Format(event, e)
 	}
 	noTestFailed := len(pkg.Failed) == 0
-	if endedEarly(pkg) || noTestFailed {
+	if endedEarly(pkg) || noTestFailed || reportsRace(packageLog(pkg)) {
 		log := strings.Join(packageLog(pkg), "")
 		s.printf("%s", log)
 	}

@@ -41,9 +41,12 @@ func (r *runner) printSummary() {
 	for _, n := range o.of(failed) {
 		r.printf("FAILED %s\n", n)
 	}
+	for _, n := range o.of(raced) {
+		r.printf("FAILED %s: data race\n", n)
+	}
 	passedInTheEnd := o.count(passed) + o.count(flaky)
 	allSkipped := o.count(skipped) + o.count(lacking)
-	r.printf("%d passed, %d failed, %d skipped\n", passedInTheEnd, o.count(failed), allSkipped)
+	r.printf("%d passed, %d failed, %d skipped\n", passedInTheEnd, o.failures(), allSkipped)
 }
 
 // printSkips counts the tests that the lacks of this machine explain, and lists the other skipped ones.
