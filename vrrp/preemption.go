@@ -1,6 +1,9 @@
 package vrrp
 
-import "time"
+import (
+	"net/netip"
+	"time"
+)
 
 // Preemption is the part of a RouterConfig that says when a backup replaces a running master. Each field is described
 // there.
@@ -33,13 +36,14 @@ func (s *Speaker) SetPreemption(router string, p Preemption) {
 
 // MasterPriority is the priority that a backup hears from its master.
 type MasterPriority struct {
-	Router   string    `json:"router"`
-	Priority uint8     `json:"priority"`
-	At       time.Time `json:"at"` // when the first advert with this priority arrived
+	Router   string     `json:"router"`
+	Priority uint8      `json:"priority"`
+	At       time.Time  `json:"at"`              // when the advert that caused this report arrived
+	Master   netip.Addr `json:"master,omitzero"` // the master that the backup follows
 }
 
-// MasterPriorities makes Run call fn when a router that has become backup hears its master for the first time, and
-// when that master's priority changes. It does not report a resignation. fn must not block.
+// MasterPriorities makes Run call fn when a router that has become backup hears its master for the first time, when
+// that master's priority changes, and when another master replaces it. It does not report a resignation. fn must not block.
 func (s *Speaker) MasterPriorities(fn func(MasterPriority)) {
 	s.post(func(_ time.Time, l *loop) { l.onMasterPriority = fn })
 }
@@ -49,8 +53,11 @@ func (l *loop) reportMasterPriority(now time.Time, r *router, priority uint8) {
 	if l.onMasterPriority == nil || r.state() != Backup || priority == 0 {
 		return
 	}
-	if memory := &r.machine.asBackup; priority != memory.reportedPriority {
-		memory.reportedPriority = priority
-		l.onMasterPriority(MasterPriority{Router: r.cfg.Name, Priority: priority, At: now})
+	memory, master := &r.machine.asBackup, r.machine.master
+	if priority == memory.reportedPriority && master == memory.reportedMaster {
+		return
 	}
+	memory.reportedPriority = priority
+	memory.reportedMaster = master
+	l.onMasterPriority(MasterPriority{Router: r.cfg.Name, Priority: priority, At: now, Master: master})
 }

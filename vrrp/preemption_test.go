@@ -1,6 +1,7 @@
 package vrrp_test
 
 import (
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -64,6 +65,29 @@ func TestBackupReportsEachPriorityOfItsMasterOnce(t *testing.T) {
 		}
 		if want := []uint8{200, 150, 150}; !slices.Equal(got, want) {
 			t.Errorf("priorities %v, want %v", got, want)
+		}
+	})
+}
+
+func TestBackupReportsANewMasterWithTheSamePriority(t *testing.T) {
+	inBubble(t, func(w *world) {
+		a, b := w.startNode("a", alpha), w.startNode("b", beta)
+		c := w.startNode("c", netip.MustParseAddr("198.51.100.3"))
+		reports := make(chan netip.Addr, 100)
+		c.MasterPriorities(func(p vrrp.MasterPriority) { reports <- p.Master })
+		a.setRouters(config(200))
+		time.Sleep(time.Minute)
+		b.setRouters(config(200))
+		c.setRouters(config(100))
+		time.Sleep(time.Minute)
+		a.crash()
+		time.Sleep(time.Minute)
+		var got []netip.Addr
+		for len(reports) > 0 {
+			got = append(got, <-reports)
+		}
+		if want := []netip.Addr{alpha, beta}; !slices.Equal(got, want) {
+			t.Errorf("masters %v, want %v", got, want)
 		}
 	})
 }

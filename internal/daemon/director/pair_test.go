@@ -147,19 +147,24 @@ func bootPair(t *testing.T, prepare func(*testNode)) *pairOfNodes {
 		nodes: map[string]*testNode{},
 	}
 	for _, name := range []string{"lvs1", "lvs2"} {
-		own := netip.MustParseAddr(addressOf[name])
-		network := p.lan.Host(name, "eth0", own)
-		n := newNode(t, configtest.Pair(name), network, applytest.NewHost())
-		n.peers = wireEnd{p.wire, own}
-		n.streams = pairsync.OverTLS(line{p.lines, own})
-		n.keys = func() ([]secret.Key, error) { return p.lines.keysOf(own) }
-		if prepare != nil {
-			prepare(n)
-		}
-		p.nodes[name] = n
-		p.start(name)
+		p.add(name, netip.MustParseAddr(addressOf[name]), prepare)
 	}
 	return p
+}
+
+// add starts another node on the segment, after it has called prepare, which may be nil.
+func (p *pairOfNodes) add(name string, own netip.Addr, prepare func(*testNode)) *testNode {
+	network := p.lan.Host(name, "eth0", own)
+	n := newNode(p.T, configtest.Pair(name), network, applytest.NewHost())
+	n.peers = wireEnd{p.wire, own}
+	n.streams = pairsync.OverTLS(line{p.lines, own})
+	n.keys = func() ([]secret.Key, error) { return p.lines.keysOf(own) }
+	if prepare != nil {
+		prepare(n)
+	}
+	p.nodes[name] = n
+	p.start(name)
+	return n
 }
 
 func (p *pairOfNodes) start(name string) { p.nodes[name].start() }
