@@ -236,7 +236,7 @@ func TestTimesOfZero(t *testing.T) {
 `
 	text, report := imported(t, file, nil)
 	wanted := []string{
-		`track = [{ script = ["/bin/ask"], every = "1s"`,
+		`track = [{ name = "ask", script = ["/bin/ask"], every = "1s"`,
 		joinLines(`every = "7s"`, `every_down = "7s"`, `every_doubt = "7s"`, `timeout = "5s"`, `fall = 4`),
 	}
 	wantAll(t, text, wanted...)
@@ -349,7 +349,7 @@ func TestTranslations(t *testing.T) {
 			name: "weight in a sync group",
 			text: ask + instance + group + weighted + "}\n",
 			want: `members = ["VI_1", "VI_2"]` + "\n" +
-				`track = [{ script = ["/bin/ask"], every = "1s", fall = 1, rise = 1, user = "root", weight = -20 }]`,
+				`track = [{ name = "ask", script = ["/bin/ask"], every = "1s", fall = 1, rise = 1, user = "root", weight = -20 }]`,
 		},
 		{
 			name: "weight in a member",

@@ -196,7 +196,7 @@ func TestPairs(t *testing.T) {
 			name: "tracker on one node",
 			a:    process,
 			b:    instance,
-			want: `track = [{ script = ["/bin/sh", "-c", "case $(uname -n) in lvs1|lvs1.*) exec pidof nginx \"$@\";; esac", "sh"]`,
+			want: `track = [{ name = "ask", script = ["/bin/sh", "-c", "case $(uname -n) in lvs1|lvs1.*) exec pidof nginx \"$@\";; esac", "sh"]`,
 		},
 		{
 			name: "program on one node",

@@ -60,15 +60,15 @@ func TestScripts(t *testing.T) {
 		{"/usr/bin/killall -0 haproxy", `{ process = "haproxy" }`},
 		{"pidof nginx", `{ process = "nginx" }`},
 		{"/usr/bin/pgrep -x named", `{ process = "named" }`},
-		{"pgrep mysql", `{ script = ["/usr/bin/pgrep", "mysql"], `},
-		{"pgrep -x mysql.*", `{ script = ["/usr/bin/pgrep", "-x", "mysql.*"], `},
-		{"pgrep -x a-name-that-the-kernel-cuts", `{ script = ["/usr/bin/pgrep", "-x", "a-name-that-the-kernel-cuts"], `},
-		{"pidof nginx haproxy", `{ script = ["/usr/bin/pidof", "nginx", "haproxy"], `},
-		{"killall -0 haproxy\"\n\tuser \"nobody", `{ script = ["/usr/bin/killall", "-0", "haproxy"], `},
-		{"timeout 2 pidof nginx", `{ script = ["/usr/bin/timeout", "2", "pidof", "nginx"], `},
-		{"/bin/sh -c 'killall -0 haproxy'", `{ script = ["/bin/sh", "-c", "killall -0 haproxy"], `},
-		{"</dev/tcp/127.0.0.1/80", `{ script = ["/bin/sh", "-c", "</dev/tcp/127.0.0.1/80"], `},
-		{"/opt/ask.sh", `{ script = ["/opt/ask.sh"], every = "1s", fall = 1, rise = 1, user = "root" }`},
+		{"pgrep mysql", `{ name = "ask", script = ["/usr/bin/pgrep", "mysql"], `},
+		{"pgrep -x mysql.*", `{ name = "ask", script = ["/usr/bin/pgrep", "-x", "mysql.*"], `},
+		{"pgrep -x a-name-that-the-kernel-cuts", `{ name = "ask", script = ["/usr/bin/pgrep", "-x", "a-name-that-the-kernel-cuts"], `},
+		{"pidof nginx haproxy", `{ name = "ask", script = ["/usr/bin/pidof", "nginx", "haproxy"], `},
+		{"killall -0 haproxy\"\n\tuser \"nobody", `{ name = "ask", script = ["/usr/bin/killall", "-0", "haproxy"], `},
+		{"timeout 2 pidof nginx", `{ name = "ask", script = ["/usr/bin/timeout", "2", "pidof", "nginx"], `},
+		{"/bin/sh -c 'killall -0 haproxy'", `{ name = "ask", script = ["/bin/sh", "-c", "killall -0 haproxy"], `},
+		{"</dev/tcp/127.0.0.1/80", `{ name = "ask", script = ["/bin/sh", "-c", "</dev/tcp/127.0.0.1/80"], `},
+		{"/opt/ask.sh", `{ name = "ask", script = ["/opt/ask.sh"], every = "1s", fall = 1, rise = 1, user = "root" }`},
 	}
 	for _, test := range tests {
 		scripts := map[string]string{"/opt/ask.sh": "#!/bin/sh\nkillall -0 haproxy\n"}
@@ -241,8 +241,25 @@ func TestShellSyntaxIsReported(t *testing.T) {
 
 func TestCommandGetsAShellOnlyIfItNamesOne(t *testing.T) {
 	text, _ := imported(t, trackedBy("killall -0 haproxy || exit 1"), nil)
-	wantAll(t, text, `{ script = ["/usr/bin/killall", "-0", "haproxy", "||", "exit", "1"], `)
+	wantAll(t, text, `{ name = "ask", script = ["/usr/bin/killall", "-0", "haproxy", "||", "exit", "1"], `)
 	bash := map[string]string{"/bin/bash": ""}
 	text, _ = imported(t, trackedBy("/bin/bash -c 'killall -0 haproxy || exit 1'"), bash)
-	wantAll(t, text, `{ script = ["/bin/bash", "-c", "killall -0 haproxy || exit 1"], `)
+	wantAll(t, text, `{ name = "ask", script = ["/bin/bash", "-c", "killall -0 haproxy || exit 1"], `)
+}
+
+func TestScriptsKeepTheirNames(t *testing.T) {
+	tests := map[string]struct{ name, command, want string }{
+		"behind a wrapper":    {"api_ready", "/usr/bin/timeout 5 /bin/ask", "api_ready"},
+		"without arguments":   {"api_ready", "/bin/ask", "api_ready"},
+		"with odd characters": {"api/ready?", "/bin/ask", "api-ready"},
+		"with no usable name": {"проверка", "/bin/ask", "script /bin/ask"},
+		"as a process":        {"api_ready", "/usr/bin/killall -0 haproxy", "process haproxy"},
+	}
+	for about, test := range tests {
+		file := strings.NewReplacer("ask {", test.name+" {", "\task\n", "\t"+test.name+"\n").Replace(trackedBy(test.command))
+		text, _ := imported(t, file, nil)
+		if got := loadConfig(t, text).VRRP[0].Track[0].Name(); got != test.want {
+			t.Errorf("%s: the tracker is called %q, want %q", about, got, test.want)
+		}
+	}
 }
