@@ -22,9 +22,9 @@ func TestEachFamilyIsJudgedByItself(t *testing.T) {
 		"only IPv4":             {host: master, sockets: all4, remedy: "bind :::80 v4v6"},
 		"only IPv6":             {host: master, sockets: all6, remedy: "listen 80"},
 		"only HTTPS has IPv6":   {host: master, sockets: all4 + "[::]:443", remedy: "listen [::]:80"},
-		"IPv6 on loopback":      {host: director, sockets: all4 + "[::1]:80", remedy: "listen [::]:80"},
+		"IPv6 on loopback":      {host: director, sockets: all4 + "[::1]:80", remedy: "on IPv6 too"},
 		"it may bind later":     {host: director, sockets: all4 + "[2001:db8::2]:80"},
-		"it has not bound":      {host: master, sockets: all4 + "[2001:db8::2]:80", remedy: "listen [::]:80"},
+		"it has not bound":      {host: master, sockets: all4 + "[2001:db8::2]:80", remedy: "on IPv6 too"},
 		"a link-local address":  {host: master, old: "2001:db8::100", new: "fe80::100", sockets: all4},
 		"no IPv6 address":       {host: master, old: `, "2001:db8::100/64"`, sockets: all4},
 		"a port for monitoring": {host: master, old: "80", new: "8404", sockets: all4 + all6 + "0.0.0.0:8404"},
@@ -44,6 +44,9 @@ func TestEachFamilyIsJudgedByItself(t *testing.T) {
 			remedy := join(found.Gaps, ", ", func(gap Gap) string { return gap.Remedy })
 			if (remedy == "") != (c.remedy == "") || !strings.Contains(remedy, c.remedy) {
 				t.Errorf("got %+v, want the remedy %q", found.Gaps, c.remedy)
+			}
+			if strings.HasSuffix(c.remedy, " too") && strings.Contains(remedy, "bind") {
+				t.Errorf("the remedy %q may collide with one of %s", remedy, c.sockets)
 			}
 			if found.ClientPorts[0].State == Closed || len(found.Ports["edge"].Closed) > 0 {
 				t.Errorf("the port counts as closed: %+v", found)

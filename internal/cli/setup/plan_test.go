@@ -164,6 +164,7 @@ func TestRefusals(t *testing.T) {
 		{"192.0.2.100 web2 --port 6379", "redis-server 0.0.0.0:6379", "is a database"},
 		{"192.0.2.100 web2", "haproxy 192.0.2.2:80", "use bind *:80"},
 		{"192.0.2.100 web2", "nginx 192.0.2.100:80", "add a listener on 127.0.0.1:80, or use listen 80"},
+		{"192.0.2.100 web2", "api 192.0.2.2:80,haproxy 192.0.2.100:80", "127.0.0.1:80 (it can't listen on all addresses"},
 		{"192.0.2.100 web2", "haproxy 127.0.0.1:80", "clients can't reach it at the VIP"},
 		{"2001:db8::100 web2", haproxy, "bind :::80 v4v6"},
 		{"192.0.2.100 web2", "haproxy 0.0.0.0:5000,haproxy 0.0.0.0:7000", "port 5000, haproxy on port 7000: choose"},

@@ -33,9 +33,9 @@ type Mistake struct {
 
 // localServers examines the tracked servers whose sockets are not enough evidence. The zero value is ready to use.
 type localServers struct {
-	// programs caches the name of the program behind each socket that a tracker misses. Finding a name is expensive,
-	// because it reads the files of all processes.
-	programs map[netip.AddrPort]string
+	// onPort caches serversOnPort for each socket that a tracker misses. Finding their names is expensive, because it
+	// reads the files of all processes.
+	onPort map[netip.AddrPort][]facts.Server
 	// failures counts, for each virtual address, the tests in a row that got no answer from it.
 	failures map[netip.AddrPort]int
 }
@@ -43,7 +43,7 @@ type localServers struct {
 // examine returns the mistakes of the tracked servers, and opens the client ports whose servers pass a test.
 func (s *localServers) examine(ctx context.Context, c *config.Config, clientPorts []doctor.ClientPort) (all []Mistake) {
 	before := *s
-	s.programs = make(map[netip.AddrPort]string)
+	s.onPort = make(map[netip.AddrPort][]facts.Server)
 	s.failures = make(map[netip.AddrPort]int)
 	for i := range clientPorts {
 		e := &clientPorts[i]
@@ -52,12 +52,12 @@ func (s *localServers) examine(ctx context.Context, c *config.Config, clientPort
 		}
 		t := trackerOf(c, e.Target)
 		if e.Missed.IsValid() {
-			program, known := before.programs[e.Missed]
+			servers, known := before.onPort[e.Missed]
 			if !known {
-				program = programAt(e.Missed)
+				servers = serversOnPort(e.Missed)
 			}
-			s.programs[e.Missed] = program
-			text := preflight.Misdirected(t, facts.Server{Program: program, At: e.Missed})
+			s.onPort[e.Missed] = servers
+			text := preflight.Misdirected(t, servers)
 			all = append(all, Mistake{Target: e.Target, Misdirected: true, Text: text})
 			continue
 		}
@@ -89,11 +89,15 @@ func trackerOf(c *config.Config, target string) config.Tracker {
 	return config.Tracker{}
 }
 
-// programAt returns the name of the program with a TCP socket; empty if it is unknown.
-func programAt(at netip.AddrPort) string {
+// serversOnPort returns the server at a socket, followed by the other TCP servers that use its port. The server has no
+// name if it isn't a TCP server.
+func serversOnPort(at netip.AddrPort) []facts.Server {
 	all, _ := facts.Servers() // only for better advice
-	server, _ := slicesx.Find(all, func(s facts.Server) bool { return s.At == at })
-	return server.Program
+	server, found := slicesx.Find(all, func(s facts.Server) bool { return s.At == at })
+	if !found {
+		return []facts.Server{{At: at}}
+	}
+	return append([]facts.Server{server}, preflight.OthersOnPort(server, all)...)
 }
 
 // testSource sends the request of a tracker to a virtual address of this host. The request comes from loopback, so a

@@ -1,7 +1,6 @@
 package preflight
 
 import (
-	"net/netip"
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
@@ -17,11 +16,3 @@ func IsDatabase(s facts.Server) bool { return slices.Contains(databases, s.Progr
 
 // IsProxy reports whether a server is a well-known proxy or web server, which can serve clients on either node.
 func IsProxy(s facts.Server) bool { return usualServers[s.Program] && !IsDatabase(s) }
-
-// HowToListen returns the setting that makes a server accept connections to a VIP on both nodes.
-func HowToListen(s facts.Server, vip netip.Addr) string {
-	if vip.Is6() {
-		return listenOnIPv6(s.Program, s.At.Port())
-	}
-	return listenEverywhere(s.Program, s.At.Port())
-}

@@ -165,10 +165,11 @@ func TestTrackersAreProposedForUsualServers(t *testing.T) {
 		}
 	}
 	tests := []struct {
-		name    string
-		change  func(*config.Config)
-		servers []facts.Server
-		want    string
+		name     string
+		change   func(*config.Config)
+		servers  []facts.Server
+		nonlocal bool // net.ipv4.ip_nonlocal_bind
+		want     string
 	}{
 		{
 			name:    "on all addresses",
@@ -181,6 +182,24 @@ func TestTrackersAreProposedForUsualServers(t *testing.T) {
 			servers: parseServers("haproxy 192.0.2.100:80"),
 			want: `haproxy listens only on 192.0.2.100:80, so it can't start on a node that doesn't hold the VIP: ` +
 				`use bind *:80, and add track = [{ check = { port = 80 }`,
+		},
+		{
+			name:     "on the VIP, with ip_nonlocal_bind",
+			servers:  parseServers("haproxy 192.0.2.100:80"),
+			nonlocal: true,
+			want: `haproxy listens only on 192.0.2.100:80, where a port check can't reach it: ` +
+				`unless a script already checks it, add track = [{ process = "haproxy", every = "300ms" }]`,
+		},
+		{
+			name:    "on the VIP, in front of a server with the same port",
+			servers: parseServers("keystone 192.0.2.1:5000", "haproxy 192.0.2.100:5000"),
+			want:    `hold the VIP: set net.ipv4.ip_nonlocal_bind = 1, and add track = [{ process = "haproxy"`,
+		},
+		{
+			name:    "a process on its own address, with another server on its port",
+			change:  process("haproxy"),
+			servers: parseServers("keystone 127.0.0.1:80", "haproxy 192.0.2.1:80"),
+			want:    "add a listener on 192.0.2.100:80 and set net.ipv4.ip_nonlocal_bind = 1",
 		},
 		{
 			name:    "elsewhere",
@@ -228,7 +247,7 @@ func TestTrackersAreProposedForUsualServers(t *testing.T) {
 			if test.change != nil {
 				test.change(c)
 			}
-			found := proposeTrackers(c, test.servers)
+			found := proposeTrackers(c, listeners{tcp: test.servers, localOnly4: !test.nonlocal})
 			if !matches(found, test.want) {
 				t.Errorf("%v, want %q", found, test.want)
 			}
@@ -241,7 +260,7 @@ func TestRemedyForATrackerOfIPv6NamesThatFamily(t *testing.T) {
 	remedies := map[string]string{"haproxy": "bind :::80 v4v6", "nginx": "listen [::]:80",
 		"caddy": "all IPv6 addresses"}
 	for program, want := range remedies {
-		if got := Misdirected(tracker, parseServers(program + " 0.0.0.0:80")[0]); !strings.HasSuffix(got, want) {
+		if got := Misdirected(tracker, parseServers(program+" 0.0.0.0:80")); !strings.HasSuffix(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
