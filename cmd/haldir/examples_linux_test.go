@@ -7,7 +7,9 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -57,6 +59,36 @@ func TestExamplesFollowTheirServer(t *testing.T) {
 			lan.awaitHolder("lvs2", "lvs1")
 		})
 	}
+}
+
+// In the worst case, only the master's API server notices that etcd has stalled.
+func TestKubernetesExampleRidesOutAShortEtcdStall(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	lan := newNetwork(t, "192.0.2.100")
+	var stalled atomic.Bool
+	var failedChecks atomic.Int32
+	readyz := func(w http.ResponseWriter, r *http.Request) {
+		excluded := r.URL.Query()["exclude"]
+		checksEtcd := !slices.Contains(excluded, "etcd") || !slices.Contains(excluded, "etcd-readiness")
+		if checksEtcd && stalled.Load() {
+			failedChecks.Add(1)
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	}
+	lan.serve("lvs1", ":6443", http.HandlerFunc(readyz)).StartTLS()
+	lan.apiServer("lvs2")
+	example := testenv.Page(t, "etc/examples/kubernetes-api.toml")
+	file := strings.NewReplacer("master1 ", "lvs1 ", "master2 ", "lvs2 ").Replace(example)
+	lan.startHaldir("lvs1", file)
+	lan.startHaldir("lvs2", file)
+	lan.awaitHolder("lvs1", "lvs2")
+
+	stalled.Store(true)
+	testenv.Await(t, "five checks to fail", func() bool { return failedChecks.Load() >= 5 })
+	lan.awaitHolder("lvs1", "lvs2")
+
+	lan.awaitHolder("lvs2", "lvs1") // if the stall lasts, the VIP does move
 }
 
 // TestREADMEFollowsAnsweringProxy runs the first file of the README. The address must move when HAProxy runs on the
