@@ -373,3 +373,14 @@ func TestTrackedResolverBehindAnotherServerIsNoOutage(t *testing.T) {
 		t.Errorf("got %+v, want two client ports that are not closed", got)
 	}
 }
+
+func TestRemedyAllowsForAnotherServerOnThePort(t *testing.T) {
+	testenv.HostOnly(t)
+	for sockets, mayBeShared := range map[string]bool{"127.0.0.1:80": false, "127.0.0.1:80 192.0.2.2:80": true} {
+		w := master(t, "dr")
+		proxy("", strings.Fields(sockets)...)(w)
+		if remedy := w.inspect().ClientPorts[0].Remedy; strings.Contains(remedy, "ip_nonlocal_bind") != mayBeShared {
+			t.Errorf("with sockets on %s, the remedy is %q", sockets, remedy)
+		}
+	}
+}

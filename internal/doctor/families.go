@@ -84,8 +84,8 @@ func (e *examination) describeGap(protocol string, unserved []netip.Addr, port u
 		Remedy:   "let the server listen on " + family + " too",
 	}
 	// A socket on a single address may belong to another server, and a bind to all addresses would collide with it.
-	mayCollide := slices.ContainsFunc(e.Host.Listeners, func(l facts.Listener) bool {
-		return l.Protocol == protocol && l.At.Port() == port && !l.At.Addr().IsUnspecified()
+	mayCollide := slices.ContainsFunc(e.socketsOn(protocol, port), func(l facts.Listener) bool {
+		return !l.At.Addr().IsUnspecified()
 	})
 	if protocol == "tcp" && !mayCollide {
 		gap.Remedy += fmt.Sprintf(": use bind :::%d v4v6 in HAProxy, or add %s in nginx", port, nginx)

@@ -123,12 +123,17 @@ func (e *examination) listens(protocol string, at netip.AddrPort) bool {
 
 // listenersAt describes the sockets that listen on a port, as evidence.
 func (e *examination) listenersAt(protocol string, port uint16) string {
-	at := slicesx.Filter(e.Host.Listeners, func(l facts.Listener) bool {
-		return l.Protocol == protocol && l.At.Port() == port
-	})
+	at := e.socketsOn(protocol, port)
 	if len(at) == 0 {
 		return fmt.Sprintf("no %s socket listens on port %d", protocol, port)
 	}
 	addresses := join(at, " ", func(l facts.Listener) string { return l.At.Addr().String() })
 	return fmt.Sprintf("sockets on %s port %d: %s", protocol, port, addresses)
+}
+
+// socketsOn returns the sockets that listen on a port.
+func (e *examination) socketsOn(protocol string, port uint16) []facts.Listener {
+	return slicesx.Filter(e.Host.Listeners, func(l facts.Listener) bool {
+		return l.Protocol == protocol && l.At.Port() == port
+	})
 }
