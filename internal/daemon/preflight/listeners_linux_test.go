@@ -52,8 +52,12 @@ func TestAdvisedListenerDoesNotCollide(t *testing.T) {
 
 func TestRefusedTrackerIsAboutTheProxyAndNotItsRealServer(t *testing.T) {
 	tracker := config.Tracker{Kind: config.TrackCheck, Address: loopback, Check: &config.Check{Port: 5000}}
-	clue, remedy := findServer(tracker, listeners{tcp: parseServers("api 192.0.2.1:5000", "haproxy 192.0.2.100:5000")})
-	if !strings.Contains(clue, "haproxy") || strings.Contains(remedy, "*:5000") {
-		t.Errorf("got %q and %q", clue, remedy)
+	servers := parseServers("api 192.0.2.1:5000", "haproxy 192.0.2.100:5000")
+	for _, localOnly := range []bool{false, true} {
+		clue, remedy := findServer(tracker, listeners{tcp: servers, localOnly4: localOnly})
+		setsNonlocal := strings.Contains(remedy, "ip_nonlocal_bind")
+		if !strings.Contains(clue, "haproxy") || strings.Contains(remedy, "*:5000") || setsNonlocal != localOnly {
+			t.Errorf("with localOnly = %v, got %q and %q", localOnly, clue, remedy)
+		}
 	}
 }

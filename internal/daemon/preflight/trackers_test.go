@@ -89,7 +89,7 @@ func TestFailedTrackersAreExplained(t *testing.T) {
 			tracker: check("dns", 53),
 			result:  refused,
 			want: "tracker dns is failing on this host: connection refused; " +
-				"dnsmasq listens only on 192.0.2.2:53: configure it to listen on all addresses",
+				"dnsmasq listens only on 192.0.2.2:53: if that's the server to track, configure it to listen on all addresses",
 		},
 		{
 			name:    "a UDP check of a TCP server",
