@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
 )
@@ -31,23 +30,25 @@ type cell struct {
 
 // play builds a fresh site, and plays an event on it.
 func play(t *testing.T, p place, versions programs) judge.Record {
-	s := &site{Site: testsite.New(t), recipe: p.recipe, programs: versions, recorder: &recorder{origin: time.Now()}}
-	s.brief = p.column.brief
-	s.hangs = p.column.hangs
-	if p.column.old {
-		s.Program = s.lastRelease
+	if p.recipe.layout.generated() {
+		return playLayout(t, p, versions)
 	}
+	s := newSite(t, p, versions)
 	s.build()
 	c := &cell{site: s, column: p.column}
 	if !c.awaitHealth() {
 		t.Fatalf("the pair does not become OK:\n%s", c.record().Timeline())
 	}
+	return c.playColumn()
+}
 
+// playColumn plays the event with clients, stops haldir, and returns the record.
+func (c *cell) playColumn() judge.Record {
 	stopWatching := c.watchMachine()
-	stopClients := s.startClients()
+	stopClients := c.startClients()
 	defer stopClients()
 	c.pause(warmUp)
-	p.column.play(c)
+	c.column.play(c)
 	c.watch()
 	stopWatching()
 	stopClients()
@@ -61,7 +62,7 @@ func (c *cell) watchMachine() (stop func()) {
 	// The cell has one processor. A stall of two advert intervals can cause a takeover.
 	machine := judge.Machine{Margin: c.margin(), Tolerance: 2 * c.router().Interval}
 	stalls := new(testenv.Stalls)
-	if c.proxies() { // the clock of the guest stands still with it
+	if !c.inGuest() { // the clock of the guest stands still with it
 		stalls = testenv.WatchProcessors(c)[0]
 	}
 	c.recorder.with(func(r *judge.Record) {
@@ -145,10 +146,13 @@ func (c *cell) endOfWatch() judge.Moment {
 	return max(c.step.Ended+hold, due+judge.Notice, lastMove+judge.Lag)
 }
 
-// awaitHealth waits until both nodes say that the pair is OK with the preferred node as master, and reports whether
+// awaitHealth waits until all nodes say that the pair is OK with the preferred node as master, and reports whether
 // they did so in time.
 func (c *cell) awaitHealth() bool {
-	unwell := func(r judge.Reading) bool { return !strings.HasPrefix(r.Verdict, "OK: "+c.master.Name) }
+	unwell := func(r judge.Reading) bool {
+		onlyLogged := r.Verdict == loggedOnly
+		return !r.OK || (!onlyLogged && !strings.HasPrefix(r.Verdict, "OK: "+c.master.Name))
+	}
 	deadline := time.Now().Add(c.router().PreemptDelay + testenv.Patience)
 	for slices.ContainsFunc(c.read(), unwell) {
 		if time.Now().After(deadline) {
@@ -161,7 +165,7 @@ func (c *cell) awaitHealth() bool {
 
 // stopAll stops haldir on all hosts, and returns what it has left there.
 func (c *cell) stopAll() (leftovers []string) {
-	for _, h := range slices.Concat([]*host{c.backup, c.master}, c.reals) {
+	for _, h := range slices.Concat(c.nodes()[1:], []*host{c.master}, c.reals) {
 		if h.haldir == nil {
 			continue
 		}

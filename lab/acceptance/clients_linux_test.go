@@ -55,7 +55,7 @@ func (r recipe) habits() []habit {
 
 // pace returns the pause of a client between two requests. The guest cannot afford more of them.
 func (r recipe) pace() time.Duration {
-	if r.balances() {
+	if r.inGuest() {
 		return 500 * time.Millisecond
 	}
 	return 100 * time.Millisecond
@@ -63,7 +63,7 @@ func (r recipe) pace() time.Duration {
 
 // steadyPeriod returns the time between two connections of the steady client.
 func (r recipe) steadyPeriod() time.Duration {
-	if r.balances() {
+	if r.inGuest() {
 		return 250 * time.Millisecond
 	}
 	if r.dualStack { // it has two such clients
@@ -77,11 +77,13 @@ func (r recipe) steadyPeriod() time.Duration {
 func (s *site) startClients() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	sources := s.inEachFamily(clientAddress)
+	sources := s.inServedFamilies(s.clientAddress)
 	for _, source := range sources {
 		running.Go(func() { client{site: s, source: source, id: judge.Steady}.runSteadily(ctx) })
-		narrow := client{site: s, source: source, habit: habit{narrow: true}, id: "narrow download"}
-		running.Go(func() { narrow.run(ctx, 0) })
+		if s.narrow[source] != nil {
+			narrow := client{site: s, source: source, habit: habit{narrow: true}, id: "narrow download"}
+			running.Go(func() { narrow.run(ctx, 0) })
+		}
 	}
 	for _, h := range s.habits() {
 		for i, firstLife := range []time.Duration{h.life, h.life / 2} {

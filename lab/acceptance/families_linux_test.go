@@ -9,6 +9,7 @@ import (
 var networks6 = map[string]string{
 	"192.0.2.1":    "2001:db8::",
 	"10.1.0.1":     "fd00:1::",
+	"10.2.0.1":     "fd00:2::",
 	"198.51.100.1": "2001:db8:7::",
 	"203.0.113.1":  "2001:db8:8::",
 }
@@ -36,3 +37,6 @@ func inNetwork(address netip.Addr) netip.Prefix {
 
 // gateway returns the first address in the network of an address.
 func gateway(address netip.Addr) string { return inNetwork(address).Masked().Addr().Next().String() }
+
+// switchOf returns the name of the switch for an address's network.
+func switchOf(address netip.Addr) string { return "sw" + gateway(address) }

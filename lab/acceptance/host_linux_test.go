@@ -21,6 +21,7 @@ type host struct {
 	haldir    *testsite.Daemon // if any
 	pristine  []string         // the state of the kernel before haldir started
 	chat      chat
+	unpolled  bool // nobody asks it for its status or metrics, which would refresh what it knows
 }
 
 // ownAddresses returns the addresses of eth0.
@@ -28,18 +29,27 @@ func (h *host) ownAddresses() []netip.Addr { return h.site.inEachFamily(h.addres
 
 // start sets the machine up, and starts its daemons.
 func (h *host) start() {
+	h.prepare()
+	if h.haldir != nil {
+		h.startHaldir()
+	}
+}
+
+// prepare sets the machine up, and starts its server.
+func (h *host) prepare() {
 	if h.setup != "" {
 		h.Run(h.setup)
 	}
 	if h.server != nil {
 		h.server.Start()
 	}
-	if h.haldir != nil {
-		h.openChat()
-		h.watchAddress()
-		h.pristine = h.kernelState()
-		h.haldir.Start()
-	}
+}
+
+func (h *host) startHaldir() {
+	h.openChat()
+	h.watchAddress()
+	h.pristine = h.kernelState()
+	h.haldir.Start()
 }
 
 // boot starts a machine that has lost its power.
@@ -59,7 +69,7 @@ func (h *host) watchAddress() {
 	updates := make(chan netlink.AddrUpdate)
 	h.Do(func() error { return netlink.AddrSubscribe(updates, h.site.Context().Done()) })
 	go func() {
-		vips := h.site.inEachFamily(h.site.service.Addr())
+		vips := h.site.inServedFamilies(h.site.service.Addr())
 		has := make(map[netip.Addr]bool)
 		for u := range updates {
 			address, _ := netip.AddrFromSlice(u.LinkAddress.IP)

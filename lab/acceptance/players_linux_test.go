@@ -44,6 +44,9 @@ func (p programs) environment() []string {
 
 // playerFlags makes these tests a player.
 func playerFlags(p place) []string {
+	if l := p.recipe.layout; l.generated() {
+		return []string{"-test.run=^TestLayouts$", "-test.v", "-play", "-layouts=" + l.String()}
+	}
 	return []string{"-test.run=^TestTable$", "-test.v", "-play", "-rows=" + p.recipe.name, "-columns=" + p.column.name}
 }
 
@@ -131,6 +134,9 @@ func (tb *table) guestFiles(places []place) (guest.Files, guest.Step) {
 		testenv.Must(tb, files.AddProgram(program))
 	}
 	for _, p := range places {
+		if p.recipe.proxies() {
+			testenv.Must(tb, files.AddProgram("haproxy"))
+		}
 		if p.recipe.hasUDP() {
 			files[streamModule] = streamModule
 		}

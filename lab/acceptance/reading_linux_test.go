@@ -16,6 +16,9 @@ import (
 	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
 )
 
+// loggedOnly is the verdict of a node that isn't polled. Its log stands in for its status and its metrics.
+const loggedOnly = "(not polled)"
+
 // read asks each node that runs haldir, as a monitoring system would, and records the answers.
 func (s *site) read() (readings []judge.Reading) {
 	for _, h := range s.nodes() {
@@ -23,10 +26,16 @@ func (s *site) read() (readings []judge.Reading) {
 			continue
 		}
 		r := judge.Reading{At: s.recorder.now(), Node: h.Name, Started: s.recorder.at(h.haldir.Started)}
-		r.Status, r.Verdict = h.checkStatus()
-		r.OK = strings.HasPrefix(r.Verdict, "OK") || (s.mayFlap && h.onlyFlaps())
-		r.Metrics = claimOfMetrics(h.scrape())
-		r.Log = claimOfLog(s.recorder.lastVerdict(h.Name))
+		if h.unpolled {
+			r.Log = claimOfLog(s.recorder.lastVerdict(h.Name))
+			r.Status, r.Metrics, r.Verdict = r.Log, r.Log, loggedOnly
+			r.OK = r.Log == judge.Redundant
+		} else {
+			r.Status, r.Verdict = h.checkStatus()
+			r.OK = strings.HasPrefix(r.Verdict, "OK") || (s.mayFlap && h.onlyFlaps())
+			r.Metrics = claimOfMetrics(h.scrape())
+			r.Log = claimOfLog(s.recorder.lastVerdict(h.Name))
+		}
 		if s.chats() {
 			r.Chat = h.chat.claimSince(r.Started)
 		}

@@ -33,7 +33,7 @@ func (r row) read(tb testing.TB) recipe {
 	} else {
 		text = r.file(tb)
 	}
-	if r.dualStack {
+	if r.dualStack && !r.layout.generated() {
 		text = testenv.WithKeys(tb, text, tomlBlock(tb, r.blocks(tb), "2001:db8::"))
 	}
 	if !strings.Contains(text, "[api]") { // without it, there would be no metrics to judge
@@ -55,6 +55,9 @@ func (r recipe) balances() bool { return len(r.config.Services) > 0 }
 
 // proxies reports whether each node has a proxy.
 func (r recipe) proxies() bool { return !r.balances() }
+
+// inGuest reports whether the recipe needs a kernel module that only the test VM is sure to have.
+func (r recipe) inGuest() bool { return r.balances() || r.layout.has(bonded) }
 
 // udpListener returns the address of the UDP service, if the recipe has one.
 func (r recipe) udpListener() (netip.AddrPort, bool) {
@@ -111,7 +114,7 @@ func (r recipe) life() time.Duration {
 
 // margin returns what is added to each time of the manual. The guest is some 15 times slower.
 func (r recipe) margin() time.Duration {
-	if r.balances() {
+	if r.inGuest() {
 		return time.Second
 	}
 	return 200 * time.Millisecond

@@ -21,6 +21,8 @@ type row struct {
 	firewall *firewall // nil if the hosts have none
 	// dualStack adds the section of the page about IPv6.
 	dualStack bool
+	// layout is set instead of page if the row was generated.
+	layout layout
 }
 
 func (r row) String() string { return r.name }
@@ -46,6 +48,9 @@ var rows = []row{
 // blocks returns the blocks of the row's page that are for its variant and its families.
 func (r row) blocks(tb testing.TB) []testenv.Block {
 	tb.Helper()
+	if r.layout.generated() {
+		return nil
+	}
 	forOthers := func(b testenv.Block) bool {
 		otherVariant := r.variant != "" && !b.IsFor(r.variant)
 		return otherVariant || (b.IsForIPv6() && !r.dualStack)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"testing"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -21,9 +23,11 @@ type site struct {
 	// mayFlap makes a node count as OK if it only warns of flapping. That warning outlasts a cell.
 	mayFlap bool
 
+	clientAddress  netip.Addr
 	outside        *testsite.Host                      // has the clients
 	narrow         map[netip.Addr]*testsite.NarrowPath // by the address of that host
 	master, backup *host                               // by their priorities, whatever their roles are
+	third          *host                               // only in some layouts
 	reals          []*host
 	service        netip.AddrPort
 	target         atomic.Pointer[netip.AddrPort] // of new connections; at first the service
@@ -37,12 +41,27 @@ var (
 	application = netip.MustParseAddrPort("192.0.2.11:80")
 )
 
+func newSite(t *testing.T, p place, versions programs) *site {
+	s := &site{Site: testsite.New(t), recipe: p.recipe, programs: versions, recorder: &recorder{origin: time.Now()}}
+	s.brief = p.column.brief
+	s.hangs = p.column.hangs
+	s.text += chatTable
+	if p.column.old {
+		s.Program = s.lastRelease
+	}
+	return s
+}
+
+// serve sets the VIP that the clients connect to. For IPv6, they use its twin.
+func (s *site) serve(vip netip.Addr) {
+	s.service = netip.AddrPortFrom(vip, 80)
+	s.target.Store(&s.service)
+}
+
 // build creates the networks, and boots the machines.
 func (s *site) build() {
-	s.service = netip.AddrPortFrom(s.router().VIPs()[0], 80)
-	s.target.Store(&s.service)
-	s.text += chatTable
-	s.addOutside()
+	s.serve(s.router().VIPs()[0])
+	s.addOutside(clientAddress)
 
 	if s.balances() {
 		for _, real := range s.config.Services[0].At(s.service).Real {
@@ -65,23 +84,31 @@ func (s *site) build() {
 	s.backup.start()
 }
 
-func (s *site) nodes() []*host { return []*host{s.master, s.backup} }
+func (s *site) nodes() []*host {
+	if s.third != nil {
+		return []*host{s.master, s.backup, s.third}
+	}
+	return []*host{s.master, s.backup}
+}
 
-// addOutside adds the router, and the machine of the clients.
-func (s *site) addOutside() {
+// addOutside adds the clients' host, and the router, which also gets an interface for each of the further addresses.
+func (s *site) addOutside(client netip.Addr, further ...netip.Addr) {
 	router := s.Host("router")
-	s.connect(router,
-		netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("198.51.100.1"), netip.MustParseAddr("203.0.113.1"))
+	gateways := []netip.Addr{hostIn(frontNetwork, 1), hostIn(clientAddress, 1), hostIn(remoteNetwork, 1)}
+	s.connect(router, append(gateways, further...)...)
 	router.Sysctl("1", "ipv4/ip_forward", "ipv6/conf/all/forwarding")
 	// With tunnels, the answers come from outside the network of the virtual address.
 	router.Sysctl("2", "ipv4/conf/all/rp_filter")
 
 	s.outside = s.Host("client")
-	s.connect(s.outside, clientAddress)
+	s.clientAddress = client
+	s.connect(s.outside, client)
 	s.narrow = make(map[netip.Addr]*testsite.NarrowPath)
-	for _, address := range s.inEachFamily(clientAddress) {
+	for _, address := range s.inEachFamily(client) {
 		s.outside.Route(gateway(address))
-		s.narrow[address] = testsite.NewNarrowPath(router, s.outside, address)
+		if !s.layout.has(clientsOnLAN) {
+			s.narrow[address] = testsite.NewNarrowPath(router, s.outside, address)
+		}
 	}
 }
 
@@ -127,6 +154,6 @@ func (s *site) addRealServer(address netip.AddrPort) {
 func (s *site) connect(h *testsite.Host, addresses ...netip.Addr) {
 	for i, address := range addresses {
 		prefixes := slicesx.Map(s.inEachFamily(address), inNetwork)
-		h.Plug(fmt.Sprint("eth", i), "sw"+gateway(address), slicesx.Map(prefixes, netip.Prefix.String)...)
+		h.Plug(fmt.Sprint("eth", i), switchOf(address), slicesx.Map(prefixes, netip.Prefix.String)...)
 	}
 }

@@ -45,9 +45,18 @@ func TestTable(t *testing.T) {
 		t.Skip("it starts its own guests")
 	}
 	tb := newTable(t, places)
+	tb.playAll()
+	fmt.Print("\nEach cell shows the longest gap between two answers to new connections, in seconds.\n\n")
+	fmt.Print(render(tb.places, func(p place) string {
+		return cmp.Or(tb.marks[p.String()], "FAIL") // its guest has ended
+	}))
+}
+
+// playAll plays each cell on this kernel or in a guest.
+func (tb *table) playAll() {
 	var here, inGuests []place
 	for _, p := range tb.places {
-		if p.recipe.balances() {
+		if p.recipe.inGuest() {
 			inGuests = append(inGuests, p)
 		} else {
 			here = append(here, p)
@@ -63,10 +72,6 @@ func TestTable(t *testing.T) {
 	}
 	tb.playHere(here)
 	running.Wait()
-	fmt.Print("\nEach cell shows the longest gap between two answers to new connections, in seconds.\n\n")
-	fmt.Print(render(tb.places, func(p place) string {
-		return cmp.Or(tb.marks[p.String()], "FAIL") // its guest has ended
-	}))
 }
 
 // deal distributes cells among at most n shares, in turn.
@@ -83,6 +88,7 @@ type table struct {
 	*testing.T
 	places   []place
 	versions programs
+	enter    func(place, judge.Record, error) // receives each cell's record
 	mu       sync.Mutex
 	marks    map[string]string // by the names of the places
 }
@@ -93,6 +99,7 @@ func newTable(t *testing.T, places []place) *table {
 		p.recipe.needPrograms(t)
 	}
 	tb := &table{T: t, places: places, marks: make(map[string]string)}
+	tb.enter = tb.judgeCell
 	tb.versions.current = testenv.Haldir(t)
 	tb.versions.lastRelease = os.Getenv(testenv.ReleaseVariable)
 	old := func(p place) bool { return p.column.old }
@@ -122,8 +129,8 @@ func forbidSkip(t *testing.T) {
 	})
 }
 
-// enter judges a cell, as a subtest.
-func (tb *table) enter(p place, r judge.Record, err error) {
+// judgeCell judges a cell, as a subtest.
+func (tb *table) judgeCell(p place, r judge.Record, err error) {
 	tb.mu.Lock()
 	defer tb.mu.Unlock()
 	mark := "FAIL" // unless it can be judged

@@ -14,9 +14,13 @@ import (
 
 // takeover returns how long the backup may take to replace a silent master.
 func (r recipe) takeover() time.Duration {
+	return 3*r.router().Interval + r.skew()
+}
+
+// skew returns how long the backup may take to replace a master that resigns.
+func (r recipe) skew() time.Duration {
 	v := r.router()
-	skew := v.Interval * time.Duration(256-int(v.Priorities.Lowest())) / 256
-	return 3*v.Interval + skew
+	return v.Interval * time.Duration(256-int(v.Priorities.Lowest())) / 256
 }
 
 // afterDeath returns how long the pair may take to replace a proxy or a real server that refuses connections.

@@ -28,7 +28,7 @@ func (r Record) shows(reading Reading, health Health) bool {
 	switch health {
 	case Sound:
 		return reading.OK
-	case Impaired:
+	case Impaired, Doubtful:
 		warnsMeanwhile := func(other Reading) bool { return !other.OK && (other.At-reading.At).Abs() < Notice }
 		return reading.Status == Redundant && slices.ContainsFunc(r.Readings, warnsMeanwhile)
 	case Unsteady:
@@ -50,10 +50,11 @@ func (r Record) falseClaims() (found []Breach) {
 		calm := opened > 0 && failed == 0
 		claims := reading.claims()
 		green := slices.Contains(claims, Redundant) || slices.Contains(claims, Served)
-		panicking := r.stepAt(reading.At).Effect.Health == Panicking || r.stepAt(reading.At-Lag).Effect.Health == Panicking
+		health := r.stepAt(reading.At).Effect.Health
+		panicking := health == Panicking || r.stepAt(reading.At-Lag).Effect.Health == Panicking
 		switch {
 		case reading.At-reading.Started < Lag: // the node has not seen all of that
-		case r.stepAt(reading.At).Effect.Health == Unseen:
+		case health == Unseen, health == Doubtful:
 		case outage && green:
 			found = append(found, breach(Truthful, reading.past(), "no client can connect, but %v", reading))
 		case calm && !panicking && slices.Contains(claims, NotServed):

@@ -20,8 +20,8 @@ func (r Record) missedEffects() (found []Breach) {
 	return found
 }
 
-// holders returns the nodes that have the address at a moment.
-func (r Record) holders(at Moment) (nodes []string) {
+// Holders returns the nodes that have the address at a moment.
+func (r Record) Holders(at Moment) (nodes []string) {
 	for _, c := range r.Addresses {
 		if c.At > at {
 			break
@@ -55,7 +55,7 @@ func (r Record) wrongHolders(s Step, settled Period) (found []Breach) {
 		}
 	}
 	for _, at := range slices.Compact(moments) {
-		if holders := r.holders(at); !slices.Equal(holders, []string{s.Effect.Holder}) {
+		if holders := r.Holders(at); !slices.Equal(holders, []string{s.Effect.Holder}) {
 			const text = "after %q, the address is on %v, want %s"
 			found = append(found, breach(Effective, instant(at), text, s.Name, holders, s.Effect.Holder))
 		}
@@ -65,7 +65,7 @@ func (r Record) wrongHolders(s Step, settled Period) (found []Breach) {
 
 func (r Record) wrongMoves(s Step, span Period) []Breach {
 	want := s.Effect.Detour
-	if s.Effect.Holder != "" && !slices.Contains(r.holders(span.From), s.Effect.Holder) {
+	if s.Effect.Holder != "" && !slices.Contains(r.Holders(span.From), s.Effect.Holder) {
 		want = Range{Least: want.Least + 1, Most: want.Most + 1}
 	}
 	const text = "after %q, the address moves %d times, want at %s %d"

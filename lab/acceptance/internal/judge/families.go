@@ -12,7 +12,7 @@ type family struct {
 	ipv6 bool
 }
 
-// families returns IPv4, and IPv6 if it has clients.
+// families returns the families that have clients, or IPv4 if neither has any.
 func (r Record) families() []family {
 	only := func(ipv6 bool) family {
 		f := family{Record: r, ipv6: ipv6}
@@ -20,11 +20,14 @@ func (r Record) families() []family {
 		f.Addresses = slicesx.Filter(r.Addresses, func(c AddressChange) bool { return c.IPv6 == ipv6 })
 		return f
 	}
-	all := []family{only(false)}
-	if six := only(true); len(six.Exchanges) > 0 {
-		all = append(all, six)
+	four, six := only(false), only(true)
+	switch {
+	case len(six.Exchanges) == 0:
+		return []family{four}
+	case len(four.Exchanges) == 0:
+		return []family{six}
 	}
-	return all
+	return []family{four, six}
 }
 
 func (f family) label(text string) string {

@@ -62,6 +62,22 @@ func Broken(breaches []Breach) (rules []Rule) {
 	return slices.Compact(rules)
 }
 
+// Fault is a rule that was broken during or after a step. Unlike breaches, faults can be compared between runs.
+type Fault struct {
+	Rule Rule
+	Step string
+}
+
+// Faults returns the faults behind the breaches, each once.
+func (r Record) Faults() (faults []Fault) {
+	for _, b := range r.Breaches() {
+		if f := (Fault{Rule: b.Rule, Step: r.stepAt(b.Until).Name}); !slices.Contains(faults, f) {
+			faults = append(faults, f)
+		}
+	}
+	return faults
+}
+
 func (r Record) failedCommands() (found []Breach) {
 	for _, s := range r.Steps {
 		if s.Err != "" {

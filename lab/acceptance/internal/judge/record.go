@@ -32,6 +32,10 @@ type Record struct {
 	Log       []Line
 	// Leftovers lists how the hosts differ, after the last stop, from their state before the first start.
 	Leftovers []string
+	// Objections are the warnings of haldir check before the start, or its output if it Refused the config. Only the
+	// generated layouts run that check.
+	Objections []string
+	Refused    bool
 }
 
 // Steady is the name of the client that opens connections at a steady rate, without waiting for the last one.

@@ -78,6 +78,8 @@ const (
 	Unsteady Health = "redundant"
 	// Exposed: no node says that the pair is redundant.
 	Exposed Health = "not redundant"
+	// Doubtful is like Impaired, but clients aren't served, and haldir can't tell whether they need the failed part.
+	Doubtful Health = "in doubt, with a warning"
 	// Panicking: all nodes say "not served", because no server passes its check. Clients may still get late answers.
 	Panicking Health = "not served, in a panic"
 	// Unseen: the manual says that haldir cannot see what has happened.

@@ -1,0 +1,198 @@
+package acceptance
+
+import (
+	"fmt"
+	"net/netip"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+// The clients always reach the VIP on eth0. If VRRP runs on another interface, that's eth1, which also leads to the
+// real servers. The address in "also" is on eth2.
+var (
+	frontNetwork  = netip.MustParseAddr("192.0.2.0")
+	innerNetwork  = netip.MustParseAddr("10.1.0.0")
+	alsoNetwork   = netip.MustParseAddr("10.2.0.0")
+	remoteNetwork = netip.MustParseAddr("203.0.113.0") // behind the router, for TUN
+
+	layoutVIP = hostIn(frontNetwork, 100)
+)
+
+// hostIn returns the address in a /24 network that ends with a number.
+func hostIn(network netip.Addr, number int) netip.Addr {
+	octets := network.As4()
+	octets[3] = byte(number)
+	return netip.AddrFrom4(octets)
+}
+
+// row returns the layout as a row of the acceptance table.
+func (l layout) row() row {
+	return row{
+		name:      l.String(),
+		layout:    l,
+		dualStack: !l.has(onlyIPv4),
+		file:      func(testing.TB) string { return l.vrrpTable() + l.serviceTables() },
+	}
+}
+
+// nodeAddresses returns the nodes' own addresses in a network, in the order web1, web2 and web3.
+func (l layout) nodeAddresses(network netip.Addr) []netip.Addr {
+	addresses := []netip.Addr{hostIn(network, 2), hostIn(network, 3)}
+	if !l.has(twoNodes) {
+		addresses = append(addresses, hostIn(network, 4))
+	}
+	return addresses
+}
+
+// vrrpLink returns the interface and the network on which the nodes hold their election.
+func (l layout) vrrpLink() (ifname string, network netip.Addr) {
+	if l.has(vipOnVRRP) {
+		return "eth0", frontNetwork
+	}
+	return "eth1", innerNetwork
+}
+
+// serverAddresses returns the addresses of the real servers. A proxy only uses the first.
+func (l layout) serverAddresses() []netip.Addr {
+	_, network := l.vrrpLink()
+	switch {
+	case l.has(jobNAT):
+		network = innerNetwork
+	case l.has(jobTUN):
+		network = remoteNetwork
+	}
+	return []netip.Addr{hostIn(network, 11), hostIn(network, 12)}
+}
+
+// inServedFamilies returns IPv4 addresses, their IPv6 twins or both, depending on what the clients use.
+func (r row) inServedFamilies(addresses ...netip.Addr) (all []netip.Addr) {
+	if !r.layout.has(onlyIPv6) {
+		all = append(all, addresses...)
+	}
+	if r.dualStack {
+		all = append(all, slicesx.Map(addresses, twin)...)
+	}
+	return all
+}
+
+// tomlList formats each address in the served families, and returns them as the elements of a TOML array.
+func (l layout) tomlList(format func(netip.Addr) string, addresses ...netip.Addr) string {
+	return strings.Join(slicesx.Map(l.row().inServedFamilies(addresses...), format), ", ")
+}
+
+// vips formats a VIP in the served families, with "dev" unless it's on the VRRP interface.
+func (l layout) vips(address netip.Addr, ifname string) string {
+	dev := " dev " + ifname
+	if vrrpInterface, _ := l.vrrpLink(); ifname == vrrpInterface {
+		dev = ""
+	}
+	return l.tomlList(func(a netip.Addr) string { return strconv.Quote(inNetwork(a).String() + dev) }, address)
+}
+
+// vrrpTable follows the production guides, except that it keeps the default interval, which also suits the test VM.
+func (l layout) vrrpTable() string {
+	ifname, network := l.vrrpLink()
+	addresses := l.vips(layoutVIP, "eth0")
+	if l.has(jobNAT) {
+		addresses += ", " + l.vips(hostIn(innerNetwork, 1), "eth1")
+	}
+	lines := []string{
+		"[[vrrp]]", `name = "web"`, fmt.Sprintf("interface = %q", ifname), "router_id = 100",
+		"addresses = [" + addresses + "]", `linger = "30s"`, `hmac = "enforce"`,
+	}
+	add := func(t trait, more ...string) {
+		if l.has(t) {
+			lines = append(lines, more...)
+		}
+	}
+	quoted := func(a netip.Addr) string { return strconv.Quote(a.String()) }
+	defaultRoute := func(a netip.Addr) string { return fmt.Sprintf(`"default via %s dev eth0"`, a) }
+	add(twoNodes, "priority = { web1 = 150, web2 = 100 }", `preempt_delay = "10s"`)
+	add(threeNodes, "priority = { web1 = 150, web2 = 100, web3 = 50 }", `preempt_delay = "10s"`)
+	add(threeEqual, "priority = { web1 = 100, web2 = 100, web3 = 100 }", "preempt = false")
+	add(withAlso, "also = ["+l.vips(hostIn(alsoNetwork, 100), "eth2")+"]")
+	add(vipOnBare, "routes = ["+l.tomlList(defaultRoute, hostIn(frontNetwork, 1))+"]")
+	add(viaPeers, "peers = ["+l.tomlList(quoted, l.nodeAddresses(network)...)+"]")
+	if !l.has(vipOnVRRP, jobNAT) { // haldir check asks whether an interface without a VIP is a direct cable
+		lines = append(lines, "without_carrier = false")
+	}
+	add(viaVMAC, "vmac = true")
+	add(jobProxy, `track = [{ check = { type = "http", port = 80, path = "/health" }, every = "300ms", timeout = "1s" }]`,
+		"keep_if_all_down = true")
+	return strings.Join(lines, "\n") + "\n"
+}
+
+const layoutService = `
+[[service]]
+name = "web"
+listen = [%s]
+forward = %q
+load = "always"
+check = { type = "http", port = 80, path = "/health" }
+real = [%s]
+
+[connection_sync]
+interface = %q
+id = 100
+`
+
+func (l layout) serviceTables() string {
+	if l.has(jobProxy) {
+		return ""
+	}
+	listen := func(a netip.Addr) string { return strconv.Quote(netip.AddrPortFrom(a, 80).String()) }
+	real := func(a netip.Addr) string { return fmt.Sprintf("{ address = %q }", a) }
+	syncInterface, _ := l.vrrpLink()
+	if l.has(jobNAT) {
+		syncInterface = "eth1"
+	}
+	forward := l[0]
+	return fmt.Sprintf(layoutService,
+		l.tomlList(listen, layoutVIP), forward, l.tomlList(real, l.serverAddresses()...), syncInterface)
+}
+
+// layoutFirewall drops whatever it doesn't allow, and invalid packets, as ufw and firewalld do. It opens the ports in
+// the production guides' tables. The second table keeps conntrack running while the first is restarted. Otherwise the
+// firewall itself would drop packets of the connections that it had lost track of.
+const layoutFirewall = `table inet wall {
+	chain input {
+		type filter hook input priority 0; policy drop
+		iif lo accept
+		meta l4proto { icmp, ipv6-icmp } accept
+		ct state established,related accept
+		ct state invalid drop
+		meta l4proto vrrp accept
+		tcp dport 80 accept
+		ip saddr { %s } meta l4proto { tcp, udp } th dport { 8848, 9513 } accept
+		ip6 saddr { fe80::/10, %s } meta l4proto { tcp, udp } th dport 9513 accept
+	}
+	chain forward {
+		type filter hook forward priority 0; policy drop
+		ct state established,related accept
+		%s
+	}
+}
+table inet tracking {
+	chain input {
+		type filter hook input priority 0
+		ct state new accept
+	}
+}
+`
+
+// firewallRules returns the nodes' ruleset. It leaves the network of the address in "also" closed to the other nodes,
+// because haldir doesn't need that network.
+func (l layout) firewallRules() string {
+	nodes := append(l.nodeAddresses(frontNetwork), l.nodeAddresses(innerNetwork)...)
+	join := func(addresses []netip.Addr) string {
+		return strings.Join(slicesx.Map(addresses, netip.Addr.String), ", ")
+	}
+	serversOut := ""
+	if l.has(jobNAT) {
+		serversOut = "iifname != eth0 tcp sport 80 accept"
+	}
+	return fmt.Sprintf(layoutFirewall, join(nodes), join(slicesx.Map(nodes, twin)), serversOut)
+}
