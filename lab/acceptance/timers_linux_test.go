@@ -55,7 +55,7 @@ func (r recipe) rise() (longest time.Duration) {
 func (r recipe) dampedRise() time.Duration {
 	const mostDamping = 8
 	c := r.check()
-	return everyDown(c) + time.Duration(mostDamping*c.Rise-1)*everyDoubt(c)
+	return c.Every + time.Duration(mostDamping*c.Rise-1)*everyDoubt(c)
 }
 
 // comeback returns how long the preferred node may take to get the address again, once nothing is wrong with it.
