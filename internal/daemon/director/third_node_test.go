@@ -2,6 +2,7 @@ package director
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -68,6 +69,11 @@ func TestThirdNodeNoticesANewMaster(t *testing.T) {
 					}
 					if shown := p.nodes["lvs3"].verdict.Load().(string); !strings.HasPrefix(shown, "OK: lvs2 ") {
 						t.Errorf("systemd shows %q", shown)
+					}
+					var heard []netip.Addr
+					p.nodes["lvs3"].onLoop(func() { heard = p.nodes["lvs3"].director.peerTable.Masters() })
+					if !slices.Contains(heard, netip.MustParseAddr(addressOf["lvs2"])) {
+						t.Errorf("lvs2 is missing from the senders of adverts: %v", heard)
 					}
 					hook.want(t, "the move", "") // the cluster is still OK
 					p.nodes["lvs2"].sendVerdict(checked.Target(), healthcheck.Down)
