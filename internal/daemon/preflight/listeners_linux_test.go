@@ -61,3 +61,11 @@ func TestRefusedTrackerIsAboutTheProxyAndNotItsRealServer(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusAdvisesNoBindThatCollides(t *testing.T) {
+	tracker := config.Tracker{Kind: config.TrackCheck, Address: loopback, Check: &config.Check{Port: 5000}}
+	got := Misdirected(tracker, parseServers("haproxy 192.0.2.100:5000", "api 192.0.2.1:5000"))
+	if strings.Contains(got, "*:5000") || !strings.Contains(got, "add a listener on 127.0.0.1:5000") {
+		t.Errorf("got %q", got)
+	}
+}
