@@ -134,3 +134,19 @@ func TestPanicIsAnAlarmAlthoughClientsAreServed(t *testing.T) {
 	expect(t, during(agreed(40*s, Redundant)), Truthful, "in a panic")
 	expect(t, during(agreed(75*s, NotServed)), Truthful, "all clients are served")
 }
+
+func TestADoubtfulOutageStillNeedsAWarning(t *testing.T) {
+	r := withOutage(agreed(40*s, Redundant))
+	r.Steps[0].Effect.Health = Doubtful
+	expect(t, untruths(r), Truthful, string(Doubtful))
+	r.Readings[0].OK = false
+	expectNone(t, untruths(r))
+}
+
+func TestFaultsNameEachRuleAndStepOnce(t *testing.T) {
+	faults := withOutage(agreed(40*s, Redundant), agreed(44*s, Redundant)).Faults()
+	others := slices.DeleteFunc(slices.Clone(faults), func(f Fault) bool { return f == Fault{Rule: Truthful, Step: "close"} })
+	if len(faults)-len(others) != 1 {
+		t.Errorf("got %v, want one untruth after the first step", faults)
+	}
+}
