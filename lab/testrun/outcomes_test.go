@@ -166,10 +166,10 @@ func TestAFailureIsRepeatedOnce(t *testing.T) {
 		t.Errorf("unexpected outcomes (-want +got)\n%s\n%s", diff, out)
 	}
 	if n := strings.Count(out, "always"); n != 2 {
-		t.Errorf("the output has the failure's log %d times, want it after each run\n%s", n, out)
+		t.Errorf("the failure's log is printed %d times, want once per run\n%s", n, out)
 	}
 	if strings.Contains(out, "TestPasses") {
-		t.Errorf("the output has a line for a short test that passed\n%s", out)
+		t.Errorf("the output mentions a short test that passed\n%s", out)
 	}
 }
 
@@ -185,7 +185,7 @@ func TestADataRaceFailsTheRunEvenIfARetryWouldPass(t *testing.T) {
 		t.Errorf("unexpected outcomes (-want +got)\n%s\n%s", diff, out)
 	}
 	if n := strings.Count(out, "WARNING: DATA RACE"); n != 2 {
-		t.Errorf("the output has %d race reports, want both\n%s", n, out)
+		t.Errorf("%d race reports are printed, want both\n%s", n, out)
 	}
 }
 
