@@ -61,9 +61,9 @@ type Ports struct {
 	Incomplete bool
 	// Doubt says why the test of a service has no result. It is empty if all have one.
 	Doubt string
-	// MayNeedTracking is set if a NAT service's replies couldn't be tested while net.ipv4.vs.conntrack isn't known to be
+	// MayNeedConntrack is set if a NAT service's replies couldn't be tested while net.ipv4.vs.conntrack isn't known to be
 	// on. haldir then leaves that parameter alone, although the firewall may need it.
-	MayNeedTracking bool
+	MayNeedConntrack bool
 }
 
 // maxPorts limits the lists of Ports, which the nodes send each other.
@@ -188,7 +188,7 @@ func (e *examination) addServicePorts(p Ports, s config.Service, obstacles map[r
 			p.Doubt = a.what
 		}
 		if e.repliesUntested(s, r) && !e.tracksIPVS() {
-			p.MayNeedTracking = true
+			p.MayNeedConntrack = true
 		}
 		p.add(r, a.state)
 	}

@@ -99,7 +99,7 @@ func TestFirewallGetsWhatItNeedsWithoutANetworkOnTheClientsInterface(t *testing.
 					t.Parallel()
 					w := layout.host(t, "nat")
 					installed(wall)(w)
-					if !w.inspect().NeedsTracking {
+					if !w.inspect().NeedsConntrack {
 						t.Error("NAT doesn't get connection tracking")
 					}
 					w.cfg.Services[0].Forward = "dr"
@@ -200,7 +200,7 @@ func TestSkippedTestsAreNotTakenForPassed(t *testing.T) {
 			if found.Exempt != nil {
 				t.Errorf("the exemptions are %v, want them undecided", found.Exempt)
 			}
-			if ports := found.Ports["edge"]; !ports.MayNeedTracking || !ports.Incomplete {
+			if ports := found.Ports["edge"]; !ports.MayNeedConntrack || !ports.Incomplete {
 				t.Errorf("got %+v, want doubts about the port and about tracking", ports)
 			}
 			if got := ForecastListeners(in); len(got.Untested) != 1 {
@@ -212,7 +212,7 @@ func TestSkippedTestsAreNotTakenForPassed(t *testing.T) {
 	w := outerMaster.host(t, "nat")
 	w.nft(dropInputExcept(letWeb))
 	in := w.clientPortInput()
-	if found := Inspect(in); found.Exempt == nil || found.Ports["edge"].MayNeedTracking {
+	if found := Inspect(in); found.Exempt == nil || found.Ports["edge"].MayNeedConntrack {
 		t.Errorf("after a complete test, got %+v", found)
 	}
 	if got := ForecastListeners(in); len(got.Untested) > 0 {
@@ -233,7 +233,7 @@ real = [{ address = "192.0.2.11" }]
 	w.sysctl("net/ipv4/conf/eth0/forwarding", "1")
 	w.nft(dropInputExcept("ct state established accept\ntcp dport 81 accept\niifname outer " + letWeb))
 	w.nft("table inet g { chain c { type filter hook forward priority 0; policy drop; ct state established accept; }; }")
-	if !w.inspect().NeedsTracking {
+	if !w.inspect().NeedsConntrack {
 		t.Error("NAT doesn't get connection tracking")
 	}
 }
@@ -244,7 +244,7 @@ func TestLinkThatIsDownGetsNoStandIn(t *testing.T) {
 	w := outerLayout{vip: "203.0.113.100/24", own: "203.0.113.2/24"}.host(t, "nat")
 	w.nft(chain("forward", "drop", "oifname outer accept\nct state established accept"))
 	w.changeLink("outer", netlink.LinkSetDown)
-	if found := w.inspect(); found.NeedsTracking || !found.Ports["edge"].Incomplete {
+	if found := w.inspect(); found.NeedsConntrack || !found.Ports["edge"].Incomplete {
 		t.Errorf("got %+v, want no tracking and an incomplete test", found)
 	}
 }

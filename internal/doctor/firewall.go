@@ -93,7 +93,7 @@ func (e *examination) firewall() {
 	}
 	e.reportUntested()
 	if !e.active() {
-		e.assumeTracking()
+		e.assumeConntrack()
 	}
 	e.drops()
 	e.unresumed()
@@ -138,7 +138,7 @@ func (e *examination) drops() {
 			d.remedy = "if they should pass: %s"
 			d.evidence += fmt.Sprintf(" drops a test packet from %s to %s, but other rules accept certain addresses",
 				o.packet.Source.Addr(), o.packet.Destination.Addr())
-		case o.needsTracking():
+		case o.needsConntrack():
 			d.id = "ipvs-conntrack"
 			d.evidence = "net.ipv4.vs.conntrack = 0, and " + d.evidence +
 				" drops packets of connections that connection tracking does not know"

@@ -26,14 +26,14 @@ const protocolARP = 0
 type test struct {
 	// id is the kind of finding if the packet is dropped. It is empty for a tracked server, which reportTrackedServers
 	// judges.
-	id           string
-	what         string  // names the real packets in a finding
-	request      request // zero unless the packet belongs to the connection of a client
-	stage        stage
-	trackingFlaw trackingFlaw
-	packet       nftrace.Packet
-	replies      firewall.Replies // zero unless the packet is the reply of a real server
-	entrance     entrance         // zero unless the packet passes the interface that faces the clients
+	id            string
+	what          string  // names the real packets in a finding
+	request       request // zero unless the packet belongs to the connection of a client
+	stage         stage
+	conntrackFlaw conntrackFlaw
+	packet        nftrace.Packet
+	replies       firewall.Replies // zero unless the packet is the reply of a real server
+	entrance      entrance         // zero unless the packet passes the interface that faces the clients
 	// anySource is true if the real packets can have other sources.
 	anySource bool
 	// toOwnAddress is true if the packet goes to this host's own address in place of the virtual address, which a backup

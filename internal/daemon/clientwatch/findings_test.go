@@ -52,7 +52,7 @@ func TestServesNeedsEvidence(t *testing.T) {
 		in.Report.ClientPorts = confirmed(stillClosed)
 	}
 	nat := func(in *Inputs) { in.Config.Services[0].Forward = "nat" }
-	untested := func(in *Inputs) { in.Ports = map[string]doctor.Ports{"edge": {MayNeedTracking: true}} }
+	untested := func(in *Inputs) { in.Ports = map[string]doctor.Ports{"edge": {MayNeedConntrack: true}} }
 	udp := func(in *Inputs) { in.Config.Services[0].Protocol = "udp" }
 	passes := tested(healthcheck.ReasonConnected, time.Second)
 	falling := func(in *Inputs) {
@@ -109,7 +109,7 @@ func TestServesNeedsEvidence(t *testing.T) {
 		},
 		"NAT behind an untested firewall": {
 			changes: changes{nat, untested, certain(Outcome{Failed: 5})},
-			want:    trackingRemedy + "run haldir doctor on 192.0.2.11",
+			want:    conntrackRemedy + "run haldir doctor on 192.0.2.11",
 		},
 		"refusals behind an untested firewall": {
 			changes: changes{nat, untested, certain(Outcome{Failed: 5, Symptom: Refused})},

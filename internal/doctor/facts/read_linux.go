@@ -94,7 +94,7 @@ func ReadClientPorts(ctx context.Context, protocols []string, destinations func(
 		h.try("listening sockets", func() error { return h.readListeners(protocols...) })
 	}
 	if hasFirewall {
-		h.try("kernel parameters", func() error { return h.readValues(trackingPaths) })
+		h.try("kernel parameters", func() error { return h.readValues(conntrackPaths) })
 		h.readRoutes(ctx, destinations())
 	}
 	return h
@@ -218,11 +218,11 @@ var sysctlPaths = []string{
 	conntrack.CountPath, conntrack.LimitPath,
 }
 
-// trackingPaths are the parameters that decide how connection tracking sees the packets of IPVS.
-var trackingPaths = []string{netif.IPVSConntrack, "net/netfilter/nf_conntrack_tcp_loose"}
+// conntrackPaths are the parameters that decide how connection tracking sees the packets of IPVS.
+var conntrackPaths = []string{netif.IPVSConntrack, "net/netfilter/nf_conntrack_tcp_loose"}
 
 func (h *Host) readSysctls() error {
-	paths := slices.Concat(sysctlPaths, trackingPaths)
+	paths := slices.Concat(sysctlPaths, conntrackPaths)
 	links := []netif.Link{{Name: "all"}, {Name: "default"}}
 	links = append(links, h.Links...)
 	for _, l := range links {
