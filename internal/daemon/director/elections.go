@@ -27,8 +27,8 @@ func (d *Director) watchTrackers(now time.Time) {
 	}
 }
 
-// offerRoles hands over the routers that this master gives up by itself, unless another procedure runs.
-func (d *Director) offerRoles(v nodeview.View) {
+// startAutomaticHandovers hands over the routers that this master gives up by itself, unless another procedure runs.
+func (d *Director) startAutomaticHandovers(v nodeview.View) {
 	if d.handover.Busy() {
 		return
 	}
