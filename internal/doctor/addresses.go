@@ -200,7 +200,7 @@ func (e *examination) directorAddress(a facts.Address) {
 		remedy := "if it is this host's own address, choose a different virtual one; otherwise " +
 			"find what added it (the system's network configuration, keepalived, a script) and stop that; " +
 			"then " + netif.HowToRemove(a.Address, e.Host.Addresses)
-		if e.beforeSwitch() {
+		if e.keepalivedInCharge() {
 			remedy = replaceKeepalived
 		}
 		e.found("vip-foreign", title, evidence, remedy)

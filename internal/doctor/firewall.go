@@ -96,7 +96,7 @@ func (e *examination) firewall() {
 		e.assumeConntrack()
 	}
 	e.drops()
-	e.unresumed()
+	e.reportTakeoverStalls()
 }
 
 // traceRemedy is the remedy if the doctor cannot tell what the firewall does.
@@ -169,8 +169,8 @@ func (e *examination) drops() {
 	}
 }
 
-// unresumed adds a finding if the firewall drops the replies in connections that this host has only learned.
-func (e *examination) unresumed() {
+// reportTakeoverStalls adds a finding if the firewall drops the replies in connections that this host has only learned.
+func (e *examination) reportTakeoverStalls() {
 	dropped := slicesx.Filter(e.outcomes().real, func(o outcome) bool {
 		return o.stage == stageResuming && o.dropped() && !o.dependsOnFront()
 	})

@@ -102,14 +102,14 @@ func (e machineRules) otherManagers() {
 	evidence := "running in this network namespace: " + names
 	remedy := fmt.Sprintf("remove the addresses and services of %[1]s from haldir's configuration; "+
 		"or, when it no longer serves clients here: systemctl disable --now %[1]s", e.Host.OtherManagers[0])
-	if e.beforeSwitch() {
+	if e.keepalivedInCharge() {
 		remedy = replaceKeepalived
 	}
 	e.found("other-director", title, evidence, remedy)
 }
 
-// beforeSwitch reports whether keepalived still does the work of haldir on this host.
-func (e *examination) beforeSwitch() bool {
+// keepalivedInCharge reports whether keepalived still does the work of haldir on this host.
+func (e *examination) keepalivedInCharge() bool {
 	return e.Status == nil && slices.Contains(e.Host.OtherManagers, "keepalived")
 }
 
