@@ -34,8 +34,8 @@ func (m *Machine) receiveAsLeaving(now time.Time, from netip.Addr, p *Packet) {
 		return
 	}
 	m.asLeaving.successor = true
-	linger := handoverLinger(m.cfg.Interval)
-	if at := now.Add(linger); at.Before(m.deadline) {
+	overlap := handoverOverlap(m.cfg.Interval)
+	if at := now.Add(overlap); at.Before(m.deadline) {
 		m.deadline = at
 	}
 }

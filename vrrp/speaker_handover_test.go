@@ -18,7 +18,7 @@ func TestHandoverOnRequest(t *testing.T) {
 		time.Sleep(masterDown200)
 		w.discardEvents()
 		a.Handover([]string{"edge", "no such router"})
-		time.Sleep(skew100 + handoverLinger)
+		time.Sleep(skew100 + handoverOverlap)
 		w.want("3.21875s a sends 0", "3.21875s a: master to leaving: handed over on request",
 			"3.828125s b sends 100", "3.828125s b: backup to master: master resigned",
 			"3.928125s a: leaving to backup: successor heard")

@@ -47,7 +47,7 @@ func TestStandingWithoutEligibilityHandsOver(t *testing.T) {
 		time.Sleep(masterDown200)
 		w.discardEvents()
 		a.Standing("edge", 200, vrrp.ReasonTracker)
-		time.Sleep(skew100 + handoverLinger)
+		time.Sleep(skew100 + handoverOverlap)
 		w.want("3.21875s a sends 0", "3.21875s a: master to leaving: tracker down",
 			"3.828125s b sends 100", "3.828125s b: backup to master: master resigned",
 			"3.928125s a: leaving to init: successor heard")

@@ -37,8 +37,8 @@ const (
 	masterDown200 = 3*time.Second + skew200
 )
 
-// handoverLinger is how long a router stays in state Leaving after it has heard its successor.
-const handoverLinger = 100 * time.Millisecond
+// handoverOverlap is how long a router stays in state Leaving after it has heard its successor.
+const handoverOverlap = 100 * time.Millisecond
 
 // priorityAt is the offset of the priority in an advert.
 const priorityAt = 2
@@ -346,7 +346,7 @@ func TestRemovedRouterHandsOverAndVanishes(t *testing.T) {
 		if got.State != vrrp.Leaving || got.Reason != vrrp.ReasonRemoved {
 			w.Errorf("status while handing over = %v, %v", got.State, got.Reason)
 		}
-		time.Sleep(skew100 + handoverLinger)
+		time.Sleep(skew100 + handoverOverlap)
 		w.want("3.828125s b sends 100", "3.828125s b: backup to master: master resigned",
 			"3.928125s a: leaving to init: successor heard")
 		if all, err := a.Status(w.Context()); err != nil || len(all) != 0 {

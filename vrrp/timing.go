@@ -62,8 +62,8 @@ func HandoverBound(interval time.Duration) time.Duration {
 	return 3*interval + time.Second
 }
 
-// handoverLinger returns how long a resigned master keeps the addresses after the first advert of its successor. The
+// handoverOverlap returns how long a resigned master keeps the addresses after the first advert of its successor. The
 // successor announces the addresses during that time.
-func handoverLinger(interval time.Duration) time.Duration {
+func handoverOverlap(interval time.Duration) time.Duration {
 	return min(interval, 100*time.Millisecond)
 }
