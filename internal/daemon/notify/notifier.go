@@ -204,8 +204,8 @@ func (n *Notifier) countRunning(s Subject, change int) {
 	n.running[s] += change
 }
 
-// told returns the state that was delivered last, or "" if that is unknown.
-func (n *Notifier) told(s Subject) State {
+// lastDelivered returns the state that was delivered last, or "" if that is unknown.
+func (n *Notifier) lastDelivered(s Subject) State {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.delivered[s.String()]
