@@ -8,11 +8,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 )
 
-// firewallLookMu makes the test of a reload wait for the regular one. It would otherwise fail on a slow host.
+// firewallLookMu serializes the firewall tests of this process. Without it, the test for a reload could fail on a slow
+// host because the daemon's regular test is still running.
 var firewallLookMu sync.Mutex
 
-// LookAtFirewall sends test packets through the firewall of this host. They do not leave the host. Unlike LookAround
-// it does not listen for a while, but it waits for a concurrent call to finish.
+// LookAtFirewall sends test packets through this host's firewall and returns their traces. The packets never leave the
+// host. Unlike LookAround, it doesn't spend time listening to the network, but it does wait for a concurrent call to
+// finish.
 func LookAtFirewall(ctx context.Context, packets []nftrace.Packet) *Segment {
 	firewallLookMu.Lock()
 	defer firewallLookMu.Unlock()
@@ -24,7 +26,8 @@ func LookAtFirewall(ctx context.Context, packets []nftrace.Packet) *Segment {
 	})
 }
 
-// repeatIfDisturbed repeats a disturbed test once.
+// repeatIfDisturbed runs a firewall test, and runs it once more if the rules changed during the test. If they change
+// again, the result's Untraced field says so.
 func repeatIfDisturbed(test func() *Segment) (s *Segment) {
 	for range 2 {
 		s = test()

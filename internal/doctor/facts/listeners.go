@@ -15,18 +15,18 @@ import (
 	"strings"
 )
 
-// waitingState maps a protocol to the state that its waiting sockets show in /proc/net: listening for TCP, and
+// waitingState maps a protocol to the state code that its server sockets have in /proc/net: listening for TCP, and
 // unconnected for UDP.
 var waitingState = map[string]string{"tcp": "0A", "udp": "07"}
 
-// The columns of a table of sockets in /proc/net.
+// Column indexes in /proc/net/tcp and /proc/net/udp.
 const (
 	addressColumn = 1
 	stateColumn   = 3
 	inodeColumn   = 9
 )
 
-// readListeners lists the sockets that wait for connections or datagrams.
+// readListeners fills h.Listeners with the listening sockets of the given protocols ("tcp" or "udp").
 func (h *Host) readListeners(protocols ...string) error {
 	all := []Listener{} // not nil, which would mean unknown
 	for _, protocol := range protocols {
@@ -42,12 +42,13 @@ func (h *Host) readListeners(protocols ...string) error {
 	return nil
 }
 
-// waitingSockets reads the sockets of a protocol in the thread's network namespace, sorted by address.
+// waitingSockets returns the listening TCP sockets or the unconnected UDP sockets in the calling thread's network
+// namespace, sorted by address.
 func waitingSockets(protocol string) (all []socket, err error) {
 	if protocol == "tcp" {
 		all, err = listeningTCP()
 	}
-	if protocol != "tcp" || err != nil { // the kernel may lack the module tcp_diag
+	if protocol != "tcp" || err != nil { // fall back to /proc, since the kernel may lack tcp_diag
 		all, err = socketsInProc(protocol)
 	}
 	slices.SortFunc(all, func(a, b socket) int { return a.at.Compare(b.at) })
@@ -70,8 +71,8 @@ func socketsInProc(protocol string) ([]socket, error) {
 	return all, nil
 }
 
-// readWaiting reads a table of sockets. The kernel lists the listening TCP sockets first, so readWaiting omits the
-// connections that follow, of which a proxy may have millions.
+// readWaiting returns the text of a socket table in /proc/net, without its header line. For TCP, it stops after the
+// listening sockets, which the kernel lists first, because a proxy may have millions of connections after them.
 func readWaiting(path, protocol string) (string, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -92,16 +93,16 @@ func readWaiting(path, protocol string) (string, error) {
 	return table.String(), lines.Err()
 }
 
-// socket is a waiting socket. Its inode is empty if the table does not show it.
+// socket is a listening TCP socket or an unconnected UDP socket. Its inode is empty if /proc/net doesn't show one.
 type socket struct {
 	at       netip.AddrPort
 	inode    string
 	onlyIPv6 bool
 }
 
-// parseSockets reads the format of /proc/net/tcp: a line of headings, then
-// "sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt uid timeout inode ...".
-// Addresses are written as 32-bit words in host byte order.
+// parseSockets returns the listening or unconnected sockets in a table in the format of /proc/net/tcp. After an
+// optional header, each line is "sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt uid timeout
+// inode ...".
 func parseSockets(protocol, table string) ([]socket, error) {
 	var found []socket
 	for line := range strings.Lines(table) {
@@ -123,6 +124,8 @@ func parseSockets(protocol, table string) ([]socket, error) {
 	return found, nil
 }
 
+// parseSocketAddress parses a hexadecimal ADDRESS:PORT from /proc/net, where the address is written as 32-bit words in
+// host byte order.
 func parseSocketAddress(text string) (netip.AddrPort, error) {
 	address, port, _ := strings.Cut(text, ":")
 	words, err := hex.DecodeString(address)

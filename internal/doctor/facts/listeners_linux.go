@@ -7,8 +7,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
-// listeningTCP asks the kernel for the listening TCP sockets. For /proc/net/tcp, the kernel would also walk through its
-// table of connections, whose size grows with the memory of the host.
+// listeningTCP gets the listening TCP sockets over netlink. That's cheaper than reading /proc/net/tcp, which also makes
+// the kernel walk its connection table, whose size grows with the host's memory.
 func listeningTCP() ([]socket, error) {
 	return nldump.TCPSockets(context.Background(), nldump.Listening, func(s nldump.Socket) (socket, bool) {
 		inode := strconv.FormatUint(uint64(s.Inode), 10)

@@ -25,9 +25,11 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// LookAround looks for the stations that have the addresses in want, listens for adverts and measures how late this
-// machine wakes from sleeps, all at the same time. Its probes do not change the MAC address that other machines use for
-// an address. It always returns a Segment, which lists unreadable values in Unknown. It needs CAP_NET_RAW.
+// LookAround observes the network for want.For. It probes for the hosts that answer for the addresses in want, listens
+// for VRRP adverts and measures scheduling delays, all at the same time. If want asks for it, it also tests the
+// firewall and connects to services. The probes don't change which MAC address other hosts use for an address.
+//
+// It always returns a Segment, and lists whatever it couldn't observe in Unknown. It needs CAP_NET_RAW.
 func LookAround(ctx context.Context, want Look) *Segment {
 	s := &Segment{Owners: map[Question][]arp.Answer{}, Listened: want.For}
 	var mu sync.Mutex // guards s while the observations run
@@ -37,6 +39,7 @@ func LookAround(ctx context.Context, want Look) *Segment {
 		}
 	}
 
+	// The trace stays on while we listen, so it also catches real adverts and messages between the nodes.
 	finish := s.observeFirewall(ctx, want.Packets)
 	var wait sync.WaitGroup
 	for _, q := range slices.Concat(want.Ask, want.Own) {
@@ -81,10 +84,12 @@ func LookAround(ctx context.Context, want Look) *Segment {
 // maxAdvertSize is how many bytes of an advert are captured.
 const maxAdvertSize = 2048
 
-// maxAdverts limits the memory that a hostile segment can use. It allows for two masters of each VRID.
+// maxAdverts caps the adverts kept per interface and IP family, so that a hostile host can't exhaust our memory. It
+// leaves room for two masters on every VRID.
 const maxAdverts = 512
 
-// listenVRRP collects the adverts on an interface. It drops repetitions.
+// listenVRRP listens on the named interface for want.For, and returns the distinct VRRP adverts it heard in one IP
+// family.
 func listenVRRP(ctx context.Context, name string, family vrrp.Family, want Look) ([]Advert, error) {
 	listening, cancel := context.WithTimeout(ctx, want.For)
 	defer cancel()
@@ -98,12 +103,13 @@ func listenVRRP(ctx context.Context, name string, family vrrp.Family, want Look)
 	return heard, cmp.Or(err, ctx.Err())
 }
 
-// HearAdverts passes the adverts that arrive at an interface to a function, until ctx ends. It fails only if it cannot
-// begin to listen.
+// HearAdverts calls sink for each VRRP advert of one IP family that arrives on the named interface, until ctx is done.
+// It only returns an error if it can't start listening.
 func HearAdverts(ctx context.Context, name string, family vrrp.Family, sink AdvertSink) error {
 	return hearAdverts(ctx, name, family, false /* alsoSent */, sink)
 }
 
+// hearAdverts implements HearAdverts. If alsoSent is true, it includes the adverts that this host sends.
 func hearAdverts(ctx context.Context, name string, family vrrp.Family, alsoSent bool, sink AdvertSink) error {
 	ifi, err := net.InterfaceByName(name)
 	if err != nil {
@@ -126,7 +132,7 @@ func hearAdverts(ctx context.Context, name string, family vrrp.Family, alsoSent 
 		bpf.RetConstant{Val: 0},
 	}
 	if alsoSent {
-		etherType = unix.ETH_P_ALL // only such a socket gets outgoing packets
+		etherType = unix.ETH_P_ALL // only ETH_P_ALL sockets see outgoing packets
 	}
 	conn, err := rawip.Listen(ifi, packet.Datagram, etherType, onlyVRRP)
 	if err != nil {
@@ -150,8 +156,9 @@ func hearAdverts(ctx context.Context, name string, family vrrp.Family, alsoSent 
 	}
 }
 
-// observeFirewall sends test packets through the firewall, and observes what directors send one another until
-// the caller calls finish. It works in the network namespace of this thread.
+// observeFirewall sends test packets through the firewall, then keeps tracing the real traffic between the nodes until
+// the caller calls finish, which stores the traces in s. Each trace is numbered with its packet's index in packets, and
+// a packet without a destination is skipped. It works in the calling thread's network namespace.
 func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet) (finish func()) {
 	if len(packets) == 0 {
 		return func() {}
@@ -166,7 +173,7 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 	var firstSendErr error
 	for i, p := range packets {
 		if p.Destination == (netip.AddrPort{}) {
-			continue // not every test has two packets
+			continue // a placeholder for a test that has no second packet
 		}
 		leave := func() {}
 		ifi, err := net.InterfaceByName(p.In)
@@ -181,7 +188,8 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 	s.Disturbed = after != before
 	return func() {
 		traces, stopErr := session.Stop()
-		s.Generation = after + session.Removals() // a new reading would hide what others have changed meanwhile
+		// Calculate the generation instead of reading it again, which would hide changes that others made meanwhile.
+		s.Generation = after + session.Removals()
 		rules, readErr := firewall.ReadRules(ctx)
 		for _, t := range traces {
 			s.PacketTraces = append(s.PacketTraces, rules.PacketTrace(t))
@@ -192,8 +200,8 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 	}
 }
 
-// joinGroup makes the interface accept the packets of a multicast group. If that fails, adverts
-// to unicast peers still arrive.
+// joinGroup joins a multicast group on an interface until leave is called. It ignores errors, since adverts sent to
+// unicast peers arrive anyway.
 func joinGroup(ifi *net.Interface, group netip.Addr) (leave func()) {
 	conn, err := net.ListenMulticastUDP("udp", ifi, &net.UDPAddr{IP: group.AsSlice()})
 	if err != nil {
@@ -202,10 +210,11 @@ func joinGroup(ifi *net.Interface, group netip.Addr) (leave func()) {
 	return func() { _ = conn.Close() }
 }
 
-// shortSleep is the length of the sleeps in lateness.
+// shortSleep is how long each sleep lasts when we measure scheduling delays.
 const shortSleep = time.Millisecond
 
-// lateness returns the largest delay of many short sleeps.
+// lateness measures scheduling delay. It takes short sleeps for the duration of span, and returns the most that any of
+// them overran.
 func lateness(ctx context.Context, span time.Duration) time.Duration {
 	largest := time.Duration(0)
 	begin := time.Now()

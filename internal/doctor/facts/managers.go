@@ -12,10 +12,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
-// networkdLinks is the directory in which systemd-networkd lists the interfaces, by index.
+// networkdLinks is the directory where systemd-networkd keeps a state file for each interface, named after its index.
 const networkdLinks = "run/systemd/netif/links"
 
-// readManagers reads which interfaces systemd-networkd manages.
+// readManagers finds out which of links systemd-networkd manages, and whether it's set to remove routes and rules that
+// it didn't add.
 func readManagers(files fs.FS, links []netif.Link) (Managers, error) {
 	var m Managers
 	var err error
@@ -39,8 +40,8 @@ func readManagers(files fs.FS, links []netif.Link) (Managers, error) {
 	return m, nil
 }
 
-// systemdSetting reads a setting in the [Network] section of a systemd file and its drop-ins. Later drop-ins override
-// earlier ones.
+// systemdSetting returns a setting from the [Network] section of a systemd config file such as networkd.conf, or "" if
+// it isn't set. Drop-ins override the main file, and later drop-ins override earlier ones.
 func systemdSetting(files fs.FS, file, key string) (value string, err error) {
 	found := map[string]string{} // maps a drop-in name to its path; the last directory wins
 	for _, directory := range []string{"usr/lib/systemd/", "usr/local/lib/systemd/", "run/systemd/", "etc/systemd/"} {
@@ -64,7 +65,8 @@ func systemdSetting(files fs.FS, file, key string) (value string, err error) {
 	return value, nil
 }
 
-// readSettings reads lines of KEY=VALUE; in a [Section] the key is "Section.KEY". A missing file counts as empty.
+// readSettings parses a file of KEY=VALUE lines into a map. Settings under a [Section] header are stored as
+// "Section.KEY". A missing file counts as empty.
 func readSettings(files fs.FS, name string) (map[string]string, error) {
 	data, err := fs.ReadFile(files, name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
-// otherManagers are other programs that manage virtual addresses or the IPVS table.
+// otherManagers lists the process names of other daemons that manage VIPs or the IPVS table.
 var otherManagers = []string{"keepalived", "ldirectord", "ucarp", "vrrpd", "uvrrpd", "seesaw_engine", "seesaw_ncc"}
 
-// readOtherManagers returns the other managers that run in the network namespace of this thread. It ignores
-// unreadable processes, because processes can end at any time.
+// readOtherManagers returns the sorted names of the daemons in otherManagers, such as keepalived, that are running in
+// the calling thread's network namespace. It skips processes that it can't read, because a process can exit at any
+// time.
 func readOtherManagers() ([]string, error) {
 	own, err := os.Readlink("/proc/thread-self/ns/net")
 	if err != nil {

@@ -21,8 +21,8 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
 )
 
-// Read reads the state of this host in the network namespace of the caller. It always
-// returns a Host, which lists unreadable values in Unknown.
+// Read takes a snapshot of this host in the caller's network namespace. It always returns a Host, and lists whatever it
+// couldn't read in Unknown. Kernel modules are looked up separately, with ReadModules.
 func Read(ctx context.Context, want Wants) *Host {
 	h := &Host{}
 	files := cmp.Or(want.Files, os.DirFS("/"))
@@ -71,9 +71,11 @@ func Read(ctx context.Context, want Wants) *Host {
 	return h
 }
 
-// ReadClientPorts reads only what decides whether clients get through to this host: the sockets of some protocols, the
-// tables of the firewall, and if there are any of these, the interfaces and addresses. With a firewall it also reads
-// the settings of connection tracking, and the routes to the addresses that destinations returns.
+// ReadClientPorts is a cheaper Read that only covers what decides whether clients can get through to this host.
+//
+// It always lists the firewall's tables. If there's an nftables table or protocols isn't empty, it adds the interfaces,
+// the addresses and the listening sockets for those protocols. If there's an nftables table, it also reads the
+// conntrack parameters and the routes to the addresses that destinations returns.
 func ReadClientPorts(ctx context.Context, protocols []string, destinations func() []netip.Addr) *Host {
 	h := &Host{}
 	h.try(theFirewall, func() (err error) {
@@ -100,14 +102,14 @@ func ReadClientPorts(ctx context.Context, protocols []string, destinations func(
 	return h
 }
 
-// try calls read. If that fails, it lists the value in h.Unknown under the given name.
+// try calls read, and records a failure in h.Unknown under the name what.
 func (h *Host) try(what string, read func() error) {
 	if err := read(); err != nil {
 		h.Unknown = append(h.Unknown, Unknown{what, err.Error()})
 	}
 }
 
-// readRoutes looks up the route to each address. It omits unreachable addresses.
+// readRoutes fills h.Ways with the route to each address, leaving out the unreachable ones.
 func (h *Host) readRoutes(ctx context.Context, to []netip.Addr) {
 	h.Ways = make(map[netip.Addr]netif.Route, len(to))
 	for _, addr := range to {
@@ -152,7 +154,8 @@ func (h *Host) readNeighbours(ctx context.Context) error {
 	return nil
 }
 
-// readTable opens no handle if IPVS is not loaded, because that would load the module.
+// readTable reads the IPVS table, the size of its connection hash table and its sync daemons. It does nothing if IPVS
+// isn't loaded, because opening a handle would load the module.
 func (h *Host) readTable(ctx context.Context) error {
 	_, err := os.Stat("/proc/thread-self/net/ip_vs")
 	if errors.Is(err, fs.ErrNotExist) {
@@ -183,7 +186,8 @@ func (h *Host) readTable(ctx context.Context) error {
 	return nil
 }
 
-// ReadModules reads the state of kernel modules.
+// ReadModules looks up whether the named kernel modules are available, and replaces h.Modules with the results. A
+// module whose state can't be determined is listed in h.Unknown instead.
 func (h *Host) ReadModules(names ...string) {
 	h.Modules = map[string]netif.ModuleState{}
 	for _, name := range names {
@@ -201,13 +205,13 @@ func (h *Host) ReadModules(names ...string) {
 	}
 }
 
-// sysctlKeys are the parameters to read for each interface, by family.
+// sysctlKeys lists the kernel parameters that Read collects for each interface, by IP family.
 var sysctlKeys = map[string][]string{
 	"ipv4": {"arp_announce", "arp_filter", "arp_ignore", "accept_redirects", "forwarding", "rp_filter", "send_redirects"},
 	"ipv6": {"accept_ra", "accept_redirects", "disable_ipv6", "force_forwarding", "forwarding"},
 }
 
-// sysctlPaths are the other parameters to read.
+// sysctlPaths lists the kernel parameters that Read collects apart from the per-interface ones and conntrackPaths.
 var sysctlPaths = []string{
 	"net/ipv4/ip_forward",
 	"net/ipv4/vs/conn_reuse_mode", "net/ipv4/vs/expire_nodest_conn",
@@ -218,7 +222,7 @@ var sysctlPaths = []string{
 	conntrack.CountPath, conntrack.LimitPath,
 }
 
-// conntrackPaths are the parameters that decide how connection tracking sees the packets of IPVS.
+// conntrackPaths lists the kernel parameters that decide which conntrack state the packets of IPVS connections get.
 var conntrackPaths = []string{netif.IPVSConntrack, "net/netfilter/nf_conntrack_tcp_loose"}
 
 func (h *Host) readSysctls() error {
@@ -235,7 +239,7 @@ func (h *Host) readSysctls() error {
 	return h.readValues(paths)
 }
 
-// readValues reads kernel parameters, and omits those that the kernel lacks.
+// readValues replaces h.Sysctls with the kernel parameters at paths, leaving out those that this kernel doesn't have.
 func (h *Host) readValues(paths []string) error {
 	h.Sysctls = map[string]string{}
 	for _, path := range paths {

@@ -11,28 +11,28 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Read supports only Linux.
+// Read reports everything as unknown, because it needs Linux.
 func Read(context.Context, Wants) *Host {
 	return &Host{Unknown: []Unknown{{"everything", "this system is not Linux"}}}
 }
 
-// ReadClientPorts supports only Linux.
+// ReadClientPorts reports everything as unknown, because it needs Linux.
 func ReadClientPorts(ctx context.Context, _ []string, _ func() []netip.Addr) *Host {
 	return Read(ctx, Wants{})
 }
 
-// ReadModules supports only Linux.
+// ReadModules does nothing, because it needs Linux.
 func (h *Host) ReadModules(...string) {}
 
-// LookAround supports only Linux.
+// LookAround returns an empty Segment, because it needs Linux.
 func LookAround(context.Context, Look) *Segment { return &Segment{} }
 
-// HearAdverts supports only Linux.
+// HearAdverts returns errors.ErrUnsupported, because it needs Linux.
 func HearAdverts(context.Context, string, vrrp.Family, AdvertSink) error {
 	return errors.ErrUnsupported
 }
 
-// LookAtFirewall supports only Linux.
+// LookAtFirewall returns an empty Segment, because it needs Linux.
 func LookAtFirewall(context.Context, []nftrace.Packet) *Segment { return &Segment{} }
 
 func listeningTCP() ([]socket, error) { return nil, errors.ErrUnsupported }

@@ -13,51 +13,56 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Segment holds the observations of LookAround. LookAtFirewall sets only Disturbed, PacketTraces and Untraced.
+// Segment holds what LookAround observed on the network and in this host's firewall. LookAtFirewall only sets the
+// firewall's fields: Disturbed, Busy, Generation, PacketTraces and Untraced.
 type Segment struct {
-	// Owners are the stations that answered each question.
+	// Owners holds the ARP or neighbor discovery answers for each probed address. There's no entry if the probe failed.
 	Owners map[Question][]arp.Answer
-	// Adverts are the VRRP adverts of other routers, without repetitions.
+	// Adverts lists the distinct VRRP adverts that were heard. This host's own are only included with Look.OwnAdverts.
 	Adverts []Advert
-	// Answers has the result of snat.Answers for each service in Look.Connect. It is nil if there is none.
+	// Answers says whether this host could connect to each service in Look.Connect. It's nil if there was none to try.
 	Answers map[netip.AddrPort]bool
 	// Listened is how long LookAround listened for adverts.
 	Listened time.Duration
-	// Late is the longest delay in waking from many short sleeps. It shows how busy the machine is.
+	// Late is the most that any of many short sleeps overran, which shows how busy the machine is.
 	Late time.Duration
 	// Clock is the state of the system clock; nil if it could not be read.
 	Clock *Clock
-	// Disturbed is true if the rules changed between the test packets, so that some have met outdated rules.
+	// Disturbed is true if the nftables rules changed while the test packets were being sent, so some traces may be
+	// outdated.
 	Disturbed bool
 	// Busy is true if no test packet was sent, because another process was testing the firewall.
 	Busy bool
-	// Generation is what nft.Generation returns for as long as the rules are those that the test packets have met.
+	// Generation is the nftables ruleset generation that the test applies to. As long as nft.Generation returns this
+	// value, the rules haven't changed since the test.
 	Generation uint32
-	// PacketTraces are the paths that packets took through the firewall. If some are missing, Untraced is the reason.
+	// PacketTraces holds the paths that packets took through the firewall, both test packets and real traffic between
+	// the nodes.
 	PacketTraces []firewall.PacketTrace
-	Untraced     string
+	Untraced     string // why some or all PacketTraces are missing; empty if the test ran fully
 	Unknown      []Unknown
 }
 
-// Question is an address to look for on an interface.
+// Question is an address to probe for with ARP or neighbor discovery, and the interface to send the probe on.
 type Question struct {
 	Interface string
 	Address   netip.Addr
 }
 
-// Look selects the observations of LookAround.
+// Look tells LookAround what to observe, and for how long.
 type Look struct {
-	// Ask lists the addresses whose owners to find, by ARP or neighbour discovery.
+	// Ask lists the addresses to probe with ARP or neighbor discovery, to see which hosts answer for them.
 	Ask []Question
-	// Own has an address that only this host has, for each interface and family in Ask. A station that answers for it
-	// answers in the name of other hosts, as the network of some clouds does.
+	// Own lists control probes: for each interface and family in Ask, an address that only this host has. Any other
+	// host that answers for it is an ARP proxy, as in some cloud networks.
 	Own    []Question
-	Listen []string // interfaces, for VRRP adverts
-	// OwnAdverts also collects the adverts that this host sends, such as those of a keepalived.
+	Listen []string // the interfaces on which to listen for VRRP adverts
+	// OwnAdverts also collects the adverts that this host sends, for example from a running keepalived.
 	OwnAdverts bool
-	// Packets are test packets for the firewall of this host. If there are none, the firewall is not observed.
+	// Packets lists the test packets to send through this host's firewall. If it's empty, the firewall isn't traced at
+	// all.
 	Packets []nftrace.Packet
-	// Connect lists TCP services to connect to.
+	// Connect lists the TCP services to try connecting to. The results go into Segment.Answers.
 	Connect []netip.AddrPort
 	// For is how long to observe, from 100 ms to a minute.
 	For time.Duration
@@ -74,7 +79,8 @@ type Advert struct {
 	Addresses []netip.Addr
 }
 
-// AdvertSink receives an advert and its packet, which is valid only during the call.
+// AdvertSink is called with each parsed advert and the raw datagram it came in. The datagram is only valid during the
+// call.
 type AdvertSink func(Advert, vrrp.Datagram)
 
 // The layout of a VRRP message (RFC 3768 and RFC 9568, section 5.1).
@@ -90,8 +96,8 @@ const (
 	secondsAt        = 5 // the interval of version 2
 )
 
-// parseAdvert parses the VRRP message in an IP packet, and ignores padding. It also accepts
-// adverts that a router would drop.
+// parseAdvert parses the VRRP advert in an IP packet, ignoring any padding. It also accepts adverts that a VRRP router
+// would drop, and only returns false if the packet isn't a version 2 or 3 advert at all.
 func parseAdvert(packet []byte) (Advert, bool) {
 	p, ok := rawip.Parse(packet)
 	if !ok || p.Protocol != vrrp.Protocol {

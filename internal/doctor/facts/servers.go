@@ -12,13 +12,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Server is a program that accepts TCP connections, unless it comes from UDPServers.
+// Server is a listening socket and the process that owns it. It's a TCP socket unless it comes from UDPServers.
 type Server struct {
-	Program string // its name in the kernel; empty if this user may not see it
+	Program string // the process name; empty if this user isn't allowed to see it
 	At      netip.AddrPort
 }
 
-// Accepts reports whether a connection to an address of this host reaches the server.
+// Accepts reports whether the server's socket accepts connections to the local address a, because it's bound either to
+// that address or to a wildcard that covers it.
 func (s Server) Accepts(a netip.Addr) bool {
 	at := s.At.Addr()
 	anyAddress := at == netip.IPv6Unspecified() // :: also accepts IPv4
@@ -26,23 +27,24 @@ func (s Server) Accepts(a netip.Addr) bool {
 	return at == a || anyAddress || anyIPv4
 }
 
-// Servers returns the servers in the caller's network namespace, sorted by port.
+// Servers returns the listening TCP sockets in the caller's network namespace with their process names, sorted by port.
 func Servers() ([]Server, error) { return serversOf("tcp", processes()) }
 
-// UDPServers is like Servers for the programs that wait for UDP datagrams.
+// UDPServers is like Servers, but returns the unconnected UDP sockets.
 func UDPServers() ([]Server, error) { return serversOf("udp", processes()) }
 
-// processes returns the folder of each process.
+// processes returns the /proc directory of every running process.
 func processes() []string {
 	folders, _ := filepath.Glob("/proc/[1-9]*") // fails only for an invalid pattern
 	return folders
 }
 
-// PublishedPorts returns the sockets at which Docker accepts connections for the ports of containers.
+// PublishedPorts returns the TCP sockets that docker-proxy listens on, which are the ports that Docker publishes for
+// containers.
 func PublishedPorts() ([]Server, error) {
 	const program = "docker-proxy"
 	proxies := slicesx.Filter(processes(), func(folder string) bool {
-		comm, _ := os.ReadFile(filepath.Join(folder, "comm")) // the process may have ended
+		comm, _ := os.ReadFile(filepath.Join(folder, "comm")) // the process may have exited
 		return strings.TrimSpace(string(comm)) == program
 	})
 	if len(proxies) == 0 {
@@ -52,7 +54,8 @@ func PublishedPorts() ([]Server, error) {
 	return slicesx.Filter(servers, func(s Server) bool { return s.Program == program }), err
 }
 
-// serversOf is like Servers, but names only the programs of the processes with these folders.
+// serversOf returns the listening sockets of a protocol, sorted by port. It only looks for their owners in the given
+// /proc/PID directories, so other sockets have an empty Program.
 func serversOf(protocol string, folders []string) ([]Server, error) {
 	sockets, err := waitingSockets(protocol)
 	if err != nil {
@@ -72,11 +75,11 @@ func serversOf(protocol string, folders []string) ([]Server, error) {
 	return slices.Compact(servers), nil
 }
 
-// maxProgramName limits the length of the name of a process.
+// maxProgramName is the length to which we truncate a process name.
 const maxProgramName = 64
 
-// socketOwners returns the name of a process for each socket, by inode. It omits processes that have ended or
-// that this user may not read.
+// socketOwners maps socket inodes to the name of a process that has the socket open, searching the given /proc/PID
+// directories. It skips processes that have exited or that this user isn't allowed to read.
 func socketOwners(folders []string) map[string]string {
 	owners := make(map[string]string)
 	for _, folder := range folders {
@@ -93,7 +96,7 @@ func socketOwners(folders []string) map[string]string {
 				if err != nil {
 					break
 				}
-				untrusted := strings.TrimSpace(string(comm)) // any user can choose it
+				untrusted := strings.TrimSpace(string(comm)) // any user can choose a process name
 				name = safetext.Line(untrusted, maxProgramName)
 			}
 			owners[strings.TrimSuffix(inode, "]")] = name
