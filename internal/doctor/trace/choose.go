@@ -11,8 +11,9 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// service finds the service in the kernel's table that matches the packet, in the kernel's order: first the exact port,
-// then any port. This function ignores firewall-mark services, although the kernel tries them first.
+// service returns the service in the kernel's IPVS table that matches in.Target. Like the kernel, it tries the exact
+// port first and then port 0, which means any port. It ignores firewall-mark services, although the kernel tries those
+// first.
 func service(in Input) (ipvsctl.LiveService, bool) {
 	for _, port := range []uint16{in.Target.Port(), 0} {
 		key := ipvsctl.ServiceKey{Protocol: in.Protocol, Address: in.Target.Addr(), Port: port}
@@ -25,8 +26,8 @@ func service(in Input) (ipvsctl.LiveService, bool) {
 	return ipvsctl.LiveService{}, false
 }
 
-// choose returns the real server that gets the packet. Like ip_vs_in it uses the connection
-// table, then the template of a persistent service, then the scheduler.
+// choose predicts which real server of s gets the client's packet. Like the kernel's ip_vs_in, it looks for an existing
+// connection first, then for a persistence template, and only then consults the scheduler.
 func choose(in Input, s ipvsctl.LiveService) Choice {
 	snat := in.ReplacedSource().IsValid()
 	candidates := candidatesOf(s, snat)
@@ -56,8 +57,9 @@ func choose(in Input, s ipvsctl.LiveService) Choice {
 	return c
 }
 
-// template finds the entry that binds the client, or its network, to a real server. With
-// expire_quiescent_template the kernel ignores an entry whose real server has weight 0.
+// template finds the persistence template, the connection table entry that binds the client or its network to a real
+// server of s. Like the kernel, it ignores a template whose server is gone, or has weight 0 while
+// expire_quiescent_template is on.
 func template(in Input, s ipvsctl.LiveService) (ipvsctl.Connection, bool) {
 	prefixLen := in.Client.Addr().BitLen()
 	if s.PersistencePrefix != 0 {
@@ -92,6 +94,8 @@ func template(in Input, s ipvsctl.LiveService) (ipvsctl.Connection, bool) {
 	return ipvsctl.Connection{}, false
 }
 
+// candidatesOf returns the real servers of s in the order of s.Dests, noting which ones can't take new connections.
+// snat says whether the config uses source NAT for the service.
 func candidatesOf(s ipvsctl.LiveService, snat bool) []Candidate {
 	var list []Candidate
 	for _, d := range s.Dests {
@@ -119,9 +123,9 @@ func candidatesOf(s ipvsctl.LiveService, snat bool) []Candidate {
 	return list
 }
 
-// load returns the load and weight that the kernel compares: the lowest load per weight wins. With lc and wlc, an
-// active connection counts as much as 256 inactive ones. The other schedulers ignore inactive connections. The result
-// known is false for schedulers that look at more than connections.
+// load returns the load and weight by which a scheduler ranks c: the lowest load per weight wins. With lc and wlc, an
+// active connection counts as much as 256 inactive ones, while the other schedulers ignore inactive connections. known
+// is false for a scheduler whose choice doesn't follow from connection counts and weights alone.
 func load(scheduler string, c Candidate) (load, weight uint64, known bool) {
 	const activeCost = 256
 	connections := activeCost*uint64(c.Active) + uint64(c.Inactive)
@@ -138,7 +142,8 @@ func load(scheduler string, c Candidate) (load, weight uint64, known bool) {
 	return 0, 0, false
 }
 
-// schedule predicts the choice of the scheduler, as far as this is possible.
+// schedule predicts which candidate the service's scheduler picks for a new connection. If there's no way to tell, or
+// no server is available, the result's Real is invalid and Why explains it.
 func schedule(s ipvsctl.LiveService, candidates []Candidate) Choice {
 	eligible := slicesx.Filter(candidates, func(c Candidate) bool { return c.Out == "" })
 	choice := Choice{By: "scheduler", Candidates: candidates}
@@ -171,7 +176,7 @@ func schedule(s ipvsctl.LiveService, candidates []Candidate) Choice {
 	return choice
 }
 
-// hashes maps each hashing scheduler to the input of its hash.
+// hashes maps each hashing scheduler to a description of what it hashes.
 var hashes = map[string]string{
 	"sh":    "the client's address",
 	"dh":    "the destination's address",
@@ -180,8 +185,8 @@ var hashes = map[string]string{
 	"lblcr": "the destination's address",
 }
 
-// winners returns a candidate with the lowest load, and how many have that load. It returns
-// nil for a scheduler that looks at more than the load.
+// winners returns a candidate with the lowest load per weight, and how many candidates are tied for that. It returns
+// nil if the scheduler's choice doesn't follow from connection counts and weights. eligible must not be empty.
 func winners(scheduler string, eligible []Candidate) (*Candidate, int) {
 	if _, _, known := load(scheduler, eligible[0]); !known {
 		return nil, 0

@@ -10,14 +10,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
-// snapLength is how many bytes of a frame are captured, enough for all headers of a tunnel packet.
+// snapLength is how many bytes of each frame are captured, which is enough for all the headers of a tunnel packet.
 const snapLength = 192
 
-// accept captures the frame.
+// accept is the BPF instruction that ends the filter and captures the frame.
 var accept = bpf.RetConstant{Val: snapLength}
 
-// addressFilter accepts frames whose source or destination is one of the valid addresses. It also accepts all tunnel
-// packets; Watch checks their inner addresses later.
+// addressFilter returns a BPF program that accepts Ethernet frames to or from any of the addresses, ignoring invalid
+// ones. It also accepts all tunnel packets, whose inner addresses Watch.belongs checks later.
 func addressFilter(addresses ...netip.Addr) []bpf.Instruction {
 	const ip = etherLen // where the IP header begins
 	const (
@@ -52,16 +52,17 @@ func addressFilter(addresses ...netip.Addr) []bpf.Instruction {
 		[]bpf.Instruction{refuse})
 }
 
-// ifEqual runs the instructions if the accumulator has this value.
+// ifEqual returns BPF code that runs then if the accumulator equals value, and skips it otherwise.
 func ifEqual(value uint32, then ...bpf.Instruction) []bpf.Instruction {
 	jump := bpf.JumpIf{Cond: bpf.JumpEqual, Val: value, SkipFalse: uint8(len(then))}
 	return append([]bpf.Instruction{jump}, then...)
 }
 
-// ifTunnel accepts packets that carry another packet. It recognises them by their protocol, or by a UDP payload that
-// begins like GUE. The instructions in load fetch the first two bytes of that payload.
+// ifTunnel returns BPF code that accepts tunnel packets. It recognizes them by the IP protocol number at offset
+// protocolAt, or by a UDP payload that starts like a GUE header. The instructions in load must fetch the first two
+// bytes of that payload.
 func ifTunnel(protocolAt uint32, load ...bpf.Instruction) []bpf.Instruction {
-	// The mask leaves only the inner protocol if the bits of gueKind are 0.
+	// After masking, the value equals the inner protocol number only if the gueKind bits are all 0.
 	mask := bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: gueKind<<8 | 0xff}
 	gue := slices.Concat(
 		load,
@@ -76,10 +77,11 @@ func ifTunnel(protocolAt uint32, load ...bpf.Instruction) []bpf.Instruction {
 		ifEqual(rawip.UDP, gue...))
 }
 
-// ifBytes accepts packets that have these bytes at an offset.
+// ifBytes returns BPF code that accepts a frame if it contains bytes at offset at. The length of bytes must be a
+// multiple of 4.
 func ifBytes(at uint32, bytes []byte) []bpf.Instruction {
 	then := []bpf.Instruction{accept}
-	// The program grows from its end, because each comparison has to know how many instructions follow it.
+	// Build the code backward, because each comparison needs to know how many instructions to skip.
 	for i := len(bytes) - 4; i >= 0; i -= 4 {
 		loadWord := bpf.LoadAbsolute{Off: at + uint32(i), Size: 4}
 		word := binary.BigEndian.Uint32(bytes[i:])

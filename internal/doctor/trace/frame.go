@@ -13,13 +13,14 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Frame is a captured frame.
+// Frame summarizes a captured Ethernet frame. For a tunnel packet, Protocol, Source, Destination and Flags describe the
+// inner packet.
 type Frame struct {
 	At        time.Time `json:"at"`
 	Interface string    `json:"interface"`
 	// Out is true if this host sent the frame.
 	Out            bool           `json:"out"`
-	From           string         `json:"from,omitempty"` // the name of the machine with SourceMAC
+	From           string         `json:"from,omitempty"` // the name of the host with SourceMAC, if known
 	To             string         `json:"to,omitempty"`
 	SourceMAC      string         `json:"source_mac"`
 	DestinationMAC string         `json:"destination_mac"`
@@ -27,8 +28,8 @@ type Frame struct {
 	Protocol       uint8          `json:"protocol"`
 	Source         netip.AddrPort `json:"source"`
 	Destination    netip.AddrPort `json:"destination"`
-	Flags          string         `json:"flags,omitempty"` // of TCP: "SYN", "SYN ACK"...
-	Length         int            `json:"length"`          // of the IP packet, in bytes
+	Flags          string         `json:"flags,omitempty"` // TCP flags, such as "SYN" or "SYN ACK"
+	Length         int            `json:"length"`          // of the outermost IP packet, in bytes
 }
 
 const (
@@ -40,8 +41,8 @@ const (
 	tcpFlagsAt  = 13
 )
 
-// parseFrame parses an Ethernet frame with an IP packet, and the packet inside a tunnel
-// packet. It ignores padding. It returns false for any other frame.
+// parseFrame parses an Ethernet frame that contains an IP packet, unwrapping one level of tunnel and ignoring padding.
+// It returns false for any other frame.
 func parseFrame(b []byte) (Frame, bool) {
 	if len(b) < etherLen {
 		return Frame{}, false
@@ -85,7 +86,7 @@ func carriesPorts(protocol uint8) bool {
 	return protocol == rawip.TCP || protocol == rawip.UDP || protocol == rawip.SCTP
 }
 
-// tcpFlags are the flags of a TCP header, in the order in which they are shown.
+// tcpFlags lists the TCP flags that we show, in display order.
 var tcpFlags = []struct {
 	bit  byte
 	name string
@@ -101,20 +102,20 @@ func flags(bits byte) string {
 	return strings.Join(names, " ")
 }
 
-// Watch selects the frames to capture.
+// Watch tells Capture which interfaces to listen on and whose traffic to report.
 type Watch struct {
 	Interfaces []string
 	Client     netip.AddrPort // port 0 matches any port
-	// Source is the address that replaces the client's with source NAT, or the zero value. Frames with that address belong
-	// to the client if they have its port, so without a port none do.
+	// Source is the address that replaces the client's under source NAT, or the zero value. Frames with this address
+	// only count as the client's if they have the client's port, so none of them match unless Client has a port.
 	Source netip.Addr
-	// Ends lists the far ends of the client's connections: the target and the real servers. The real servers are
-	// included because their addresses appear in NAT packets.
+	// Ends lists the addresses that the client's packets may be sent to: the VIP and port, and also the real servers,
+	// because NAT rewrites the destination to theirs.
 	Ends     []netip.AddrPort
 	Protocol uint8
 }
 
-// belongs reports whether a frame belongs to the client's traffic.
+// belongs reports whether f is one of the watched client's requests or a reply to it.
 func (w Watch) belongs(f Frame) bool {
 	if f.Protocol != w.Protocol {
 		return false
@@ -130,20 +131,20 @@ func (w Watch) belongs(f Frame) bool {
 }
 
 const (
-	// greOptions are the bits in GRE's first byte for the optional fields of 4 bytes each:
-	// checksum, key and sequence number.
+	// greOptions masks the bits in GRE's first byte that announce its optional 4-byte fields: checksum, key and
+	// sequence number.
 	greOptions = 0xb0
-	// gueKind are the bits in GUE's first byte that are 0 if it carries a packet: the version
-	// and the control flag. The other bits are the length of the options, in 32-bit words.
+	// gueKind masks the version and the control flag in GUE's first byte, which are 0 if it carries a packet. The other
+	// bits are the length of the options, in 32-bit words.
 	gueKind = 0xe0
-	// The lengths of the two headers without options.
+	// The lengths of the GRE and GUE headers without options.
 	greLen = 4
 	gueLen = 4
 )
 
-// tunnel returns the type of tunnel that p might belong to, and the length of the tunnel header. The length is -1 if p
-// is not a tunnel packet. The port is ignored, because GUE can use any port. Other UDP payloads that begin like GUE
-// hardly ever continue with a valid packet.
+// tunnel returns the type of tunnel that p might belong to, and the offset of the inner packet in p.Payload. The offset
+// is -1 if p isn't a tunnel packet. It ignores the UDP port, because GUE can use any port. False matches are rare,
+// since other UDP payloads that start like GUE hardly ever continue with a valid IP packet.
 func tunnel(p rawip.Packet) (by ipvsctl.TunnelType, header int) {
 	b := p.Payload
 	switch {

@@ -18,9 +18,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
-// Capture calls sink for every frame of the client's traffic on the interfaces, in both directions, until ctx ends or
-// sink returns false. Calls of sink never overlap. Capture calls ready once capturing has started on all interfaces. It
-// needs CAP_NET_RAW.
+// Capture calls sink for every frame that matches w, in both directions, until ctx is done or sink returns false. Calls
+// to sink never overlap. It calls ready once it's capturing on all the interfaces, and uses names to label MAC
+// addresses. It needs CAP_NET_RAW.
 func Capture(ctx context.Context, w Watch, names *doctor.Directory, ready func(), sink func(Frame) bool) error {
 	conns := make(map[*net.Interface]*packet.Conn)
 	for _, name := range w.Interfaces {
@@ -36,7 +36,7 @@ func Capture(ctx context.Context, w Watch, names *doctor.Directory, ready func()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	all, ctx := errgroup.WithContext(ctx)
-	var mu sync.Mutex // serialises the calls of sink
+	var mu sync.Mutex // serializes the calls to sink
 	deliver := func(f Frame, ifi *net.Interface) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -69,7 +69,8 @@ func Capture(ctx context.Context, w Watch, names *doctor.Directory, ready func()
 	return all.Wait()
 }
 
-// annotate adds the time, the interface and the names of the stations to a frame.
+// annotate returns f with the current time, the interface, the direction and the names of the sending and receiving
+// hosts filled in.
 func annotate(f Frame, ifi *net.Interface, names *doctor.Directory) Frame {
 	f.At = time.Now()
 	f.Interface = ifi.Name
@@ -84,7 +85,8 @@ func annotate(f Frame, ifi *net.Interface, names *doctor.Directory) Frame {
 	return f
 }
 
-// openCapture opens a socket that captures the frames to and from some addresses.
+// openCapture opens a packet socket on the named interface that captures tunnel packets and the frames to or from the
+// given addresses.
 func openCapture(name string, addresses ...netip.Addr) (*packet.Conn, *net.Interface, error) {
 	ifi, err := net.InterfaceByName(name)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor"
 )
 
-// Capture supports only Linux.
+// Capture returns errors.ErrUnsupported, because it needs Linux.
 func Capture(context.Context, Watch, *doctor.Directory, func(), func(Frame) bool) error {
 	return errors.ErrUnsupported
 }

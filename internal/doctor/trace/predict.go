@@ -15,9 +15,8 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Predict returns the path of a packet according to the facts about this host. On any host
-// but the master, it takes the service from the configuration, and the real server is
-// unknown.
+// Predict works out the path of the client's packet from the facts about this host. Only the master can predict the
+// real server. On any other host, the Journey stops at the director, and the service is taken from the config.
 func Predict(in Input) Journey {
 	j := Journey{
 		Client:   in.Client,
@@ -41,7 +40,7 @@ func Predict(in Input) Journey {
 		return c.Real == choice.Real
 	})
 	if !choice.Real.IsValid() {
-		// Any candidate can serve as an example.
+		// We can't tell which server is chosen, so show the rest of the path with any available one.
 		i = slices.IndexFunc(choice.Candidates, func(c Candidate) bool { return c.Out == "" })
 		if i < 0 {
 			j.Ends = choice.Why
@@ -54,31 +53,33 @@ func Predict(in Input) Journey {
 			"the kernel drops the packet, or ends the connection with expire_nodest_conn", choice.Real)
 		return j
 	}
-	p.addForwarding(live.Dests[i].Dest) // the candidates have the order of Dests
+	p.addForwarding(live.Dests[i].Dest) // the candidates are in the same order as Dests
 	return j
 }
 
-// predictor builds a Journey.
+// predictor holds Predict's state while it builds a Journey.
 type predictor struct {
 	Input
 	journey *Journey
-	mac     net.HardwareAddr // of the director
-	ifname  string           // receives the client's packet
-	// example is the note for the hop to a real server that is only an example. It is empty if the choice is known.
+	mac     net.HardwareAddr // the director's MAC address
+	ifname  string           // this host's interface on the VIP's segment
+	// example is the note to put on the hop to the real server if that server is only an example. It's empty if we know
+	// which server is chosen.
 	example string
 }
 
-// addUnknown adds an entry to the list of what this host cannot know.
+// addUnknown adds a formatted entry to Journey.Unknown, the list of what this host can't know.
 func (p *predictor) addUnknown(format string, args ...any) {
 	p.journey.Unknown = append(p.journey.Unknown, fmt.Sprintf(format, args...))
 }
 
-// findDirector finds the machine that answers for the address. If there is none, it ends the journey and returns
-// false.
+// findDirector records which host answers for the target's VIP: this one, or one that answered a probe. If there's
+// none, it sets Journey.Ends and returns false.
 func (p *predictor) findDirector() bool {
 	vip := p.Target.Addr()
 	for _, a := range p.Host.Has(vip) {
 		link, ok := p.Host.Link(a.Interface)
+		// A real server has the VIP too, but on an interface that doesn't answer ARP.
 		if ok && !link.Loopback && !link.NoARP {
 			p.journey.Director = "this host"
 			p.journey.Here = true
@@ -113,13 +114,13 @@ func (p *predictor) findDirector() bool {
 	return false
 }
 
-// directorLabel returns the name of the director in a hop. It always begins with "director".
+// directorLabel returns the director's name for Hop.From and Hop.To. It always starts with "director".
 func (p *predictor) directorLabel() string {
 	name := strings.TrimPrefix(p.journey.Director, "director ")
 	return "director " + name
 }
 
-// addArrival adds the hop to the director, from the client or from its router.
+// addArrival adds the first hop, which leads to the director from the client or from the last router on the way.
 func (p *predictor) addArrival() {
 	hop := Hop{
 		From:           "client " + p.Client.Addr().String(),
@@ -148,8 +149,8 @@ func (p *predictor) onLink(ifname string, addr netip.Addr) bool {
 	})
 }
 
-// service finds the matching service. On the master it searches the kernel's table, and on other hosts the
-// configuration.
+// service records the service that matches the target in the journey. On the master, it looks in the kernel's IPVS
+// table and returns the match, if any. On other hosts, it looks in the config and always returns false.
 func (p *predictor) service() (ipvsctl.LiveService, bool) {
 	named, configured := p.configured()
 	if !p.journey.Here {
@@ -185,14 +186,14 @@ func (p *predictor) service() (ipvsctl.LiveService, bool) {
 	return live, true
 }
 
-// configured returns the configured service that listens on the target.
+// configured returns the service in the config that listens on the target's protocol, address and port.
 func (p *predictor) configured() (config.Service, bool) {
 	return slicesx.Find(p.configuredServices(), func(s config.Service) bool {
 		return s.Protocol == p.Protocol.String() && slices.Contains(s.Listen, p.Target)
 	})
 }
 
-// configuredServices returns the services of the configuration, or nil if this host has none.
+// configuredServices returns the services in the config, or nil if this host has no config.
 func (in Input) configuredServices() []config.Service {
 	if in.Config == nil {
 		return nil
@@ -200,8 +201,8 @@ func (in Input) configuredServices() []config.Service {
 	return in.Config.Services
 }
 
-// ReplacedSource returns the address that replaces the client's, or the zero value if the target does not use source
-// NAT.
+// ReplacedSource returns the address that source NAT substitutes for the client's, or the zero value if the target's
+// service doesn't use source NAT.
 func (in Input) ReplacedSource() netip.Addr {
 	to := in.Target.Addr()
 	port := in.Target.Port()
@@ -218,7 +219,8 @@ func (in Input) ReplacedSource() netip.Addr {
 	return netip.Addr{}
 }
 
-// addForwarding adds the hop to the real server, and the way back.
+// addForwarding adds the hop from the director to the real server d and the hops of the reply, and lists what that
+// server needs. If the packet can't get there, it sets Journey.Ends.
 func (p *predictor) addForwarding(d ipvsctl.Dest) {
 	real := netip.AddrPortFrom(d.Key.Address, d.Key.Port)
 	server := "real server " + real.Addr().String()
@@ -288,11 +290,11 @@ func (p *predictor) addForwarding(d ipvsctl.Dest) {
 	}
 }
 
-// directRoutingNeeds lists what a real server needs for direct routing.
+// directRoutingNeeds lists what has to be set up on a real server for it to accept DR packets for vip.
 func directRoutingNeeds(vip netip.Addr) []string {
 	held := fmt.Sprintf("%s/%d on lo, or its kernel drops the packet", vip, vip.BitLen())
 	if vip.Is6() {
-		return []string{held} // the kernel answers no neighbour solicitations for an address on lo
+		return []string{held} // the kernel doesn't answer neighbor solicitations for an address on lo
 	}
 	return []string{held, "arp_ignore 1 and arp_announce 2, or it answers ARP for the address instead of the director"}
 }
@@ -310,7 +312,8 @@ func tunnelNeeds(d ipvsctl.Dest, vip netip.Addr) []string {
 	return needs
 }
 
-// addDirectReply adds the hops for direct routing and tunnels: the real server replies directly to the client.
+// addDirectReply adds hop, which leads to the real server, and then the reply, which with DR and TUN goes straight to
+// the client. needs lists what the forwarding mode requires of the server.
 func (p *predictor) addDirectReply(server string, hop Hop, needs []string) {
 	arrival := p.journey.Hops[0]
 	answer := Hop{
@@ -338,7 +341,8 @@ func (p *predictor) addDirectReply(server string, hop Hop, needs []string) {
 		" as its source, bypassing the director"
 }
 
-// addNATHops adds the hops for NAT: the reply returns through the director.
+// addNATHops adds hop, which leads to the real server, and then the two hops of the reply, which with NAT returns
+// through the director.
 func (p *predictor) addNATHops(server string, real netip.AddrPort, hop Hop) {
 	arrival := p.journey.Hops[0]
 	toDirector := Hop{
