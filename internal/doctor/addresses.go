@@ -11,7 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// addressKinds concern the virtual addresses on this host.
+// addressKinds lists the findings about VIPs and their interfaces on this host.
 var addressKinds = []Kind{
 	{"interface-down", Fault, "no adverts are sent or received on it, so this node cannot take over"},
 	{
@@ -39,14 +39,15 @@ var addressKinds = []Kind{
 	},
 }
 
-// A real server that was set up by hand may work by rules that the doctor does not read. These texts end the evidence
-// of the findings that would then be wrong.
+// A manually configured real server may work thanks to rules that the doctor doesn't read. These caveats are appended
+// to the evidence of findings that would be wrong in that case.
 const (
 	unlessRedirected  = "; this is no fault if a firewall rule redirects the packets, which the doctor cannot see"
 	unlessARPFiltered = "; this is no fault if a filter such as arptables hides the address here, " +
 		"which the doctor cannot see"
 )
 
+// interfacesDown reports virtual routers whose interface is missing, is down or has no carrier.
 func (e *examination) interfacesDown() {
 	for _, v := range e.absent {
 		title := fmt.Sprintf("virtual router %s is on %s, which does not exist", v.Name, v.Interface)
@@ -71,7 +72,7 @@ func (e *examination) interfacesDown() {
 	}
 }
 
-// ports reports interfaces of virtual addresses that are a port of a bridge or bond. A member of a VRF is no port.
+// ports reports interfaces in this node's [[vrrp]] blocks that belong to a bridge or bond. Belonging to a VRF is fine.
 func (e *examination) ports() {
 	for _, name := range e.interfaces() {
 		link, _ := e.Host.Link(name)
@@ -90,7 +91,7 @@ func (e *examination) ports() {
 	}
 }
 
-// duplicates reports addresses that failed duplicate address detection.
+// duplicates reports VIPs and real server addresses on this host that failed duplicate address detection.
 func (e *examination) duplicates() {
 	for _, a := range e.Host.Addresses {
 		addr := a.Prefix.Addr()
@@ -110,14 +111,15 @@ func (e *examination) duplicates() {
 	}
 }
 
-// realServerAddresses checks the virtual addresses that this host needs as a real server.
+// realServerAddresses checks that this host has the VIPs that it needs as a DR or TUN real server, and that they're set
+// up correctly.
 func (e *examination) realServerAddresses() {
 	for _, vip := range e.sortedHidden() {
 		service := e.hidden[vip]
 		owned := e.Host.Has(vip)
 		_, director := e.blockOf(vip)
 		missing := len(owned) == 0 && e.Host.Addresses != nil
-		// On a running director, the VRRP role decides whether the host has the address.
+		// If this host is also a running node, its VRRP state decides whether it has the VIP.
 		roleDecides := director && e.Status != nil
 		if missing && !roleDecides {
 			title := fmt.Sprintf("%s is not on this host", vip)
@@ -132,7 +134,7 @@ func (e *examination) realServerAddresses() {
 	}
 }
 
-// hiddenAddress checks the interface and the prefix length of a virtual address on a real server.
+// hiddenAddress reports a VIP on a real server that's on an interface that answers ARP, or that isn't a /32 or /128.
 func (e *examination) hiddenAddress(a facts.Address) {
 	link, ok := e.Host.Link(a.Interface)
 	if !ok {
@@ -143,7 +145,7 @@ func (e *examination) hiddenAddress(a facts.Address) {
 	heldAsDirector := director && addedByHaldir(a) && e.answersOn(router.InterfaceOf(a.Prefix.Addr()), a)
 	switch {
 	case answersARP(link) && heldAsDirector:
-		// This is right for a director. directorAddresses checks the rest.
+	// This host also holds the VIP as a node, which is fine. directorAddresses checks the rest.
 	case answersARP(link):
 		title := fmt.Sprintf("%s is on %s, which answers ARP for it", a.Prefix.Addr(), a.Interface)
 		remedy := e.removeForGood(a) + "; then haldir realserver apply"
@@ -156,11 +158,13 @@ func (e *examination) hiddenAddress(a facts.Address) {
 	}
 }
 
+// sortedHidden returns the VIPs that this host needs as a DR or TUN real server, in order.
 func (e *examination) sortedHidden() []netip.Addr {
 	return slices.SortedFunc(maps.Keys(e.hidden), netip.Addr.Compare)
 }
 
-// presentHiddenIPv4 returns the hidden IPv4 addresses that this host has on lo or a tunnel.
+// presentHiddenIPv4 returns the IPv4 VIPs that this real server has on an interface without ARP, such as lo or a
+// tunnel.
 func (e *examination) presentHiddenIPv4() (all []facts.Address) {
 	for _, vip := range e.sortedHidden() {
 		if !vip.Is4() {
@@ -185,7 +189,8 @@ func (e *examination) directorAddresses() {
 	}
 }
 
-// directorAddress reports a virtual address on a director that no running haldir controls.
+// directorAddress reports a VIP on a node if no running haldir controls it, because another program added it or because
+// it was left behind.
 func (e *examination) directorAddress(a facts.Address) {
 	link, ok := e.Host.Link(a.Interface)
 	if !ok || !answersARP(link) {
@@ -212,7 +217,7 @@ func (e *examination) directorAddress(a facts.Address) {
 	}
 }
 
-// describeTag describes the tag in the kernel that shows which program added an address.
+// describeTag describes an address's protocol tag, which shows which program added it, for a finding's evidence.
 func describeTag(a facts.Address) string {
 	switch {
 	case addedByHaldir(a):

@@ -9,16 +9,17 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// admission is what the firewall of this host does with the requests of clients for one address and port.
+// admission is the firewall test's result for client requests to one VIP and port.
 type admission struct {
 	state ClientPortState
-	// what names the dropped requests if the state is Closed, and says why the test has no result if it is Doubtful.
+	// what describes the dropped requests if the state is Closed, or says why the test was inconclusive if it's
+	// Doubtful.
 	what             string
-	evidence, remedy string // only if it is Closed
+	evidence, remedy string // the dropping rule and the command that opens the port; only set if Closed
 }
 
-// admissionOf returns the result of the firewall's test for a request. Only a packet that has passed, or a host without
-// a firewall, shows that a port is open.
+// admissionOf returns whether this host's firewall lets a client's first packet through. A port only counts as Open if
+// a test packet passed or the host has no firewall.
 func (e *examination) admissionOf(r request) admission {
 	doubt := func(why string) admission { return admission{state: Doubtful, what: why} }
 	o, traced := e.outcomes().opening[r]
@@ -45,34 +46,36 @@ func (e *examination) admissionOf(r request) admission {
 	return doubt("no test packet has passed the firewall")
 }
 
-// isAdmitted returns a function that reports whether the firewall leaves a request's port in one of these states.
+// isAdmitted returns a predicate that reports whether the firewall test's result for a request is one of states.
 func (e *examination) isAdmitted(states ...ClientPortState) func(request) bool {
 	return func(r request) bool { return slices.Contains(states, e.admissionOf(r).state) }
 }
 
-// Ports is what the firewall of this host does with the requests for a block, or would do if this host were master.
-// Package eligibility decides which of these ports are for clients.
+// Ports lists which of a block's ports this host's firewall leaves open or closes, or would if this node were master.
+// Package eligibility decides which of these ports matter to clients.
 type Ports struct {
-	// Open and Closed list ports in the form "80/tcp". A port whose test has no result is in neither.
+	// Open and Closed list ports in the form "80/tcp". A port whose test was inconclusive is in neither list.
 	Open, Closed []string
-	// Used lists the ports at which this host has lately had connections to a virtual address. Inspect leaves it empty.
+	// Used lists the ports on which this host has recently had connections to a VIP. Inspect leaves it empty, and the
+	// daemon fills it in with AddUsed.
 	Used []string
-	// Incomplete is set if the test of any port has no result.
+	// Incomplete is set if the firewall test was inconclusive for any port.
 	Incomplete bool
-	// Doubt says why the test of a service has no result. It is empty if all have one.
+	// Doubt says why the firewall test was inconclusive for one of the block's services. It's empty if every service
+	// has a result.
 	Doubt string
-	// MayNeedConntrack is set if a NAT service's replies couldn't be tested while net.ipv4.vs.conntrack isn't known to be
-	// on. haldir then leaves that parameter alone, although the firewall may need it.
+	// MayNeedConntrack is set if a NAT service's replies couldn't be tested while net.ipv4.vs.conntrack isn't known to
+	// be on. haldir then leaves that parameter alone, although the firewall may need it.
 	MayNeedConntrack bool
 }
 
-// maxPorts limits the lists of Ports, which the nodes send each other.
+// maxPorts caps the length of each list in Ports, because the nodes send these lists to each other.
 const maxPorts = 16
 
-// PortName returns a port in the form of Ports.
+// PortName formats a port the way Ports lists it, such as "80/tcp".
 func PortName(port uint16, protocol string) string { return fmt.Sprintf("%d/%s", port, protocol) }
 
-// AllClosed reports whether the firewall is known to leave clients no port.
+// AllClosed reports whether the firewall is known to close every tested port, and there's at least one.
 func (p Ports) AllClosed() bool { return len(p.Closed) > 0 && len(p.Open) == 0 && !p.Incomplete }
 
 // AddUsed adds a port to Used, unless that list is full.
@@ -82,7 +85,7 @@ func (p *Ports) AddUsed(port string) {
 	}
 }
 
-// add records the state of a request's port. The port is closed if it is closed at any address.
+// add records the firewall test's result for r's port. A port counts as closed if it's closed on any VIP.
 func (p *Ports) add(r request, state ClientPortState) {
 	if state == Doubtful {
 		p.Incomplete = true
@@ -98,7 +101,8 @@ func (p *Ports) add(r request, state ClientPortState) {
 	}
 }
 
-// portsByBlock returns the Ports of the blocks that have tracked servers or services, by their names.
+// portsByBlock returns the open and closed ports of each block that has tracked servers or services, keyed by block
+// name.
 func (e *examination) portsByBlock() map[string]Ports {
 	all := make(map[string]Ports)
 	for _, v := range e.blocks() {
@@ -112,15 +116,17 @@ func (e *examination) portsByBlock() map[string]Ports {
 		}
 	}
 	obstacles := e.outcomes().obstacles()
-	for _, s := range e.Config.Services { // e.served needs the interfaces, which are read only with a firewall
+	// We can't use e.served here: it depends on the interfaces, which the daemon may skip reading if there's no
+	// firewall.
+	for _, s := range e.Config.Services {
 		all[s.VRRP] = e.addServicePorts(all[s.VRRP], s, obstacles)
 	}
 	return all
 }
 
-// decisive returns the requests that decide whether a port is open. A server that listens on all addresses also listens
-// on a gateway address in also, whose interface often has the port closed on purpose. Such an address therefore counts
-// only for a port that has no other.
+// decisive returns the requests that count when we decide whether a port is open. It leaves out requests to an "also"
+// VIP on another interface, typically a gateway address, unless the port has no other VIP. A server that listens on all
+// addresses listens there too, but that interface often has the port closed on purpose.
 func (e *examination) decisive(all []request) []request {
 	main := slicesx.Filter(all, func(r request) bool { return !e.isSideAddress(r.to.Addr()) })
 	return slicesx.Filter(all, func(r request) bool {
@@ -129,22 +135,25 @@ func (e *examination) decisive(all []request) []request {
 	})
 }
 
-// isSideAddress reports whether a VIP is in also, and its clients arrive on another interface than the block's own.
+// isSideAddress reports whether vip comes from its block's "also" setting, and its traffic arrives on an interface
+// other than the block's own.
 func (e *examination) isSideAddress(vip netip.Addr) bool {
 	v, _ := e.blockOf(vip)
 	inAlso := slices.ContainsFunc(v.Also, func(a config.ExtraAddress) bool { return a.Prefix.Addr() == vip })
 	return inAlso && e.frontOf(v, vip) != v.Interface
 }
 
-// Listening has the endpoints at which the servers of a block listen.
+// Listening lists the TCP addresses and ports on which servers listen, among the VIPs of one block that this host
+// holds. The daemon watches them for connections to learn which ports clients use.
 type Listening struct {
 	All []netip.AddrPort
-	// Tracked has those that a tracker checks beside a website, unless it asks by HTTP. Nothing but a client tells them
-	// from a port for health checks.
+	// Tracked is the subset of All that a non-HTTP tracker checks, if something also listens on another port that's 80
+	// or 443. Only a client's connection can tell such a port apart from one that's meant for health checks.
 	Tracked []netip.AddrPort
 }
 
-// listeningByBlock returns the value of Inspection.Listening.
+// listeningByBlock returns, by block name, where TCP servers listen on the VIPs that this host holds. It leaves out a
+// block whose only listening port is the tracked one.
 func (e *examination) listeningByBlock() map[string]Listening {
 	byBlock := make(map[string]Listening)
 	for _, v := range e.blocks() {
@@ -166,7 +175,8 @@ func (e *examination) listeningByBlock() map[string]Listening {
 
 func (r request) isForWeb() bool { return slices.Contains(webPorts, r.to.Port()) }
 
-// includeHeld adds the destinations of some requests to a list, if this host has their addresses.
+// includeHeld adds each request's destination to list, provided that this host currently has the address and list
+// doesn't contain it yet.
 func (e *examination) includeHeld(list []netip.AddrPort, requests []request) []netip.AddrPort {
 	for _, r := range requests {
 		if e.hasAddress(r.to.Addr()) {
@@ -176,7 +186,8 @@ func (e *examination) includeHeld(list []netip.AddrPort, requests []request) []n
 	return list
 }
 
-// addServicePorts adds the ports of a service. One is closed if the firewall stops any part of its connections.
+// addServicePorts returns p with the firewall test's results for the ports of s added. A port counts as closed if the
+// firewall drops any part of its connections, other than just the packets that close them.
 func (e *examination) addServicePorts(p Ports, s config.Service, obstacles map[request]Obstacle) Ports {
 	for _, listen := range s.Endpoints() {
 		r := request{protocol: s.Protocol, to: listen}

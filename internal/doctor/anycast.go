@@ -10,9 +10,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// findAnycastBlocks returns the [[anycast]] blocks of this host. They name no nodes, so a real server has them only if
-// haldir runs there. The interface of each is the one on which clients probably arrive: that of the default route, if
-// it is known.
+// findAnycastBlocks returns the [[anycast]] blocks that apply to this host, converted to the form of a [[vrrp]] block.
+// Anycast blocks don't name their nodes, so on a real server they only apply if haldir is running there. Each block's
+// Interface is our guess at where clients arrive: the default route's interface, or "" if that's unknown.
 func (e *examination) findAnycastBlocks() []config.VRRP {
 	if e.Status == nil && len(e.serverRoles) > 0 {
 		return nil
@@ -27,11 +27,13 @@ func (e *examination) findAnycastBlocks() []config.VRRP {
 	})
 }
 
-// blocks returns the virtual routers and the [[anycast]] blocks that this host is a director of.
+// blocks returns the [[vrrp]] and [[anycast]] blocks that this host is a node of, except those in e.absent, whose
+// interface is missing.
 func (e *examination) blocks() []config.VRRP { return slices.Concat(e.routers, e.anycastBlocks) }
 
-// unservedAddress returns an address of an [[anycast]] block, with the tracked port, in whose IP family no socket
-// listens for clients. It returns the zero value if every family has a socket.
+// unservedAddress checks that something listens for clients in each IP family of an [[anycast]] block. If a family has
+// no socket, it returns that family's first VIP with the port of s. Otherwise, or if v isn't an anycast block, it
+// returns the zero value.
 func (e *examination) unservedAddress(v config.VRRP, s trackedServer) netip.AddrPort {
 	if !e.Config.IsAnycast(v.Name) {
 		return netip.AddrPort{}
@@ -52,14 +54,15 @@ func (e *examination) unservedAddress(v config.VRRP, s trackedServer) netip.Addr
 	return netip.AddrPort{}
 }
 
-// needsDummy reports whether haldir still has to create the dummy on this host.
+// needsDummy reports whether an [[anycast]] block uses haldir's default dummy interface, and that interface doesn't
+// exist yet.
 func (e *examination) needsDummy() bool {
 	_, exists := e.Host.Link(config.AnycastDummy)
 	onDummy := func(a config.Anycast) bool { return a.Interface == config.AnycastDummy }
 	return len(e.anycastBlocks) > 0 && !exists && slices.ContainsFunc(e.Config.Anycast, onDummy)
 }
 
-// anycast checks that haldir controls the anycast addresses of this host, and that their interface works.
+// anycast checks that haldir controls this host's anycast VIPs, and that their interfaces are up.
 func (e *examination) anycast() {
 	if len(e.anycastBlocks) == 0 {
 		return
@@ -74,7 +77,7 @@ func (e *examination) anycast() {
 	}
 }
 
-// anycastInterface reports the interface of a block if it is down or missing.
+// anycastInterface reports an [[anycast]] block whose interface is down or missing.
 func (e *examination) anycastInterface(block config.Anycast) {
 	link, exists := e.Host.Link(block.Interface)
 	// haldir creates the dummy interface, so that one has to exist only while the daemon runs.
@@ -93,7 +96,8 @@ func (e *examination) anycastInterface(block config.Anycast) {
 	}
 }
 
-// anycastAddress reports an address of a block that no running haldir controls.
+// anycastAddress reports an anycast VIP on this host that no running haldir controls, so that nothing would withdraw
+// it.
 func (e *examination) anycastAddress(block config.Anycast, a facts.Address) {
 	address := a.Prefix.Addr()
 	evidence := fmt.Sprintf("ip -d address shows %s, with %s", a.Address, describeTag(a))

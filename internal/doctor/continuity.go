@@ -11,7 +11,8 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// continuityKinds concern connections that survive a failover.
+// continuityKinds lists the findings about connection sync and stateless services, which let connections survive a
+// failover.
 var continuityKinds = []Kind{
 	{
 		ID:          "sync-daemon",
@@ -44,7 +45,7 @@ var continuityKinds = []Kind{
 	},
 }
 
-// continuityRules find what would break connections at a takeover.
+// continuityRules groups the checks for mistakes that would break connections in a takeover.
 type continuityRules struct{ *examination }
 
 func (e continuityRules) continuity() {
@@ -58,7 +59,7 @@ func (e continuityRules) continuity() {
 	e.sloppy()
 }
 
-// syncDaemons compares the kernel's sync daemons with the configuration.
+// syncDaemons checks that the kernel runs both the master and the backup IPVS sync daemon, as set in [connection_sync].
 func (e continuityRules) syncDaemons() {
 	want := e.Config.Sync
 	unknown := e.Host.SyncDaemons == nil
@@ -89,7 +90,7 @@ func (e continuityRules) syncDaemons() {
 	}
 }
 
-// syncSettings compares the kernel parameters with the configuration.
+// syncSettings checks that the net.ipv4.vs parameters for connection sync match [connection_sync].
 func (e continuityRules) syncSettings() {
 	want := e.Config.Sync
 	for _, s := range ipvsctl.SyncSettings(want.Refresh, want.Retries, want.Queue) {
@@ -115,7 +116,8 @@ func (e continuityRules) syncSettings() {
 	}
 }
 
-// backupOnly looks for the setting that stops balancing while the backup sync daemon runs.
+// backupOnly reports net.ipv4.vs.backup_only if it's on. It stops IPVS from balancing while the backup sync daemon
+// runs, and haldir runs that daemon on the master too.
 func (e continuityRules) backupOnly() {
 	if v, ok := e.Host.Number("net/ipv4/vs/backup_only"); ok && v != 0 {
 		title := "this director balances nothing while its backup sync daemon runs"
@@ -125,8 +127,8 @@ func (e continuityRules) backupOnly() {
 	}
 }
 
-// sloppy checks that the kernel schedules packets of connections that it does not know,
-// which stateless services need.
+// sloppy checks the kernel parameters that stateless services need (sloppy_tcp, sloppy_sctp and schedule_icmp). They
+// make IPVS schedule packets from connections that it hasn't seen before.
 func (e continuityRules) sloppy() {
 	stateless, exists := slicesx.Find(e.served, func(s config.Service) bool { return s.Stateless })
 	if exists && e.ipvsSettingOff("schedule_icmp") {

@@ -9,17 +9,19 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Daemon is what the daemon on this host finds wrong. The cause may be on another host.
+// Daemon holds the problems that the running daemon reports in its status, which the doctor shows next to its own
+// findings. Their cause may be on another host.
 type Daemon struct {
 	Problems []string `json:"problems"`
-	Outage   bool     `json:"outage"`         // clients are not served
-	Next     string   `json:"next,omitempty"` // the next step
+	Outage   bool     `json:"outage"`         // clients aren't being served
+	Next     string   `json:"next,omitempty"` // what the operator should do next
 }
 
-// examineDirector is a step in some remedies of the daemon. The user of the doctor has just taken it.
+// examineDirector is the part of some of the daemon's remedies that tells the operator to run the doctor. We remove it,
+// since they've just done that.
 const examineDirector = "run haldir doctor on this director; "
 
-// DaemonOf returns the problems in a status, or nil if there are none. The status may be nil.
+// DaemonOf extracts the problems from the daemon's status. It returns nil if s is nil or has no problems.
 func DaemonOf(s *api.Status) *Daemon {
 	if s == nil || len(s.Problems) == 0 {
 		return nil
@@ -31,8 +33,9 @@ func DaemonOf(s *api.Status) *Daemon {
 	}
 }
 
-// nextStep returns the remedy of the daemon if clients fail, because the cause may be elsewhere than on the real
-// servers. Otherwise it names the servers that are down.
+// nextStep suggests what to do about the problems in the daemon's status. If client traffic is failing, it returns the
+// daemon's remedy for that, because the cause may not be on the real servers. Otherwise it suggests running the doctor
+// on the real servers that are down or unreachable, and if there are none, it returns the verdict's remedy.
 func nextStep(s *api.Status) string {
 	var suspects []string
 	for _, service := range s.Services {

@@ -7,11 +7,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// maxRoutes limits how many routes to real servers the daemon looks up in each inspection, and how many routes to
-// made-up clients.
+// maxRoutes caps the route lookups in each of the daemon's inspections. It applies separately to real servers and to
+// the made-up clients that test packets come from.
 const maxRoutes = 64
 
-// Destinations returns the addresses whose routes Examine has to know: every real server except the director itself,
+// Destinations returns the addresses whose routes Examine needs in Host.Ways: every real server except the node itself,
 // and the made-up clients that test packets may come from.
 func Destinations(c *config.Config) []netip.Addr {
 	if c == nil {
@@ -26,8 +26,8 @@ func Destinations(c *config.Config) []netip.Addr {
 	return all
 }
 
-// ClientPortDestinations returns the addresses whose routes Inspect has to know. The daemon looks them up every few
-// seconds, so unlike Destinations, this only includes the first real server of each listener.
+// ClientPortDestinations returns the addresses whose routes Inspect needs in Host.Ways. The daemon looks them up every
+// few seconds, so unlike Destinations, this only includes the first real server for each VIP and port of a service.
 func ClientPortDestinations(c *config.Config) []netip.Addr {
 	var servers []netip.Addr
 	for listen, s := range config.Listeners(c.Services) {
@@ -41,7 +41,8 @@ func ClientPortDestinations(c *config.Config) []netip.Addr {
 	return append(servers, allNearbyClients(c)...)
 }
 
-// allNearbyClients returns the result of nearbyClients for all VIPs, without repetitions.
+// allNearbyClients returns the made-up client addresses near every VIP in the config (see nearbyClients), without
+// duplicates. It stops once it has maxRoutes of them.
 func allNearbyClients(c *config.Config) (all []netip.Addr) {
 	for _, v := range c.Blocks() {
 		for _, vip := range v.Placed() {

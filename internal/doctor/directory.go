@@ -10,17 +10,17 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Machine is a host of the segment.
+// Machine identifies a host on the network by its role in the cluster.
 type Machine struct {
 	Role      Role
-	Address   netip.Addr // of another host
-	Interface string     // of this host
+	Address   netip.Addr // set if it's another host
+	Interface string     // set if it's this host
 }
 
 // Role is what a Machine does in the cluster.
 type Role string
 
-// The roles of machines.
+// The roles that a Machine can have.
 const (
 	ThisHost   Role = "this host"
 	RealServer Role = "real server"
@@ -34,15 +34,15 @@ func (m Machine) String() string {
 	return fmt.Sprintf("%s %s", m.Role, m.Address)
 }
 
-// Directory maps Ethernet addresses to machines.
+// Directory maps MAC addresses to the cluster's hosts, so that output can show a name next to a MAC address.
 type Directory struct {
-	machines map[string][]Machine // by MAC
-	// ask has the machines with an unknown MAC, by IP address.
+	machines map[string][]Machine // by MAC address
+	// ask holds the hosts whose MAC address isn't in the neighbor table, by IP address.
 	ask map[netip.Addr]Machine
 }
 
-// NewDirectory takes the addresses of the machines from the configuration and the
-// status, and their MACs from the neighbour table.
+// NewDirectory builds a Directory of this host, the real servers and the other nodes. It takes their IP addresses from
+// the config and the daemon's status, and their MAC addresses from the neighbor table.
 func NewDirectory(in Input) *Directory {
 	e := newExamination(in)
 	d := &Directory{machines: map[string][]Machine{}, ask: map[netip.Addr]Machine{}}
@@ -74,7 +74,8 @@ func NewDirectory(in Input) *Directory {
 	return d
 }
 
-// add adds the machine with this address. If its MAC is unknown, the address is left for Ask.
+// add records another host by its IP address. If the neighbor table has no MAC address for it, the host goes on the
+// list that Ask returns.
 func (d *Directory) add(e *examination, role Role, addr netip.Addr) {
 	machine := Machine{Role: role, Address: addr}
 	mac := e.Host.Neighbours[addr]
@@ -87,16 +88,17 @@ func (d *Directory) add(e *examination, role Role, addr netip.Addr) {
 	}
 }
 
-// Ask returns the machines with an unknown MAC, by IP address. The caller may resolve these addresses and
-// pass the results to Learn.
+// Ask returns the hosts whose MAC address isn't in the neighbor table, by IP address. The caller can resolve these
+// addresses and pass the results to Learn.
 func (d *Directory) Ask() map[netip.Addr]Machine { return d.ask }
 
-// Learn adds a machine that has a MAC.
+// Learn records that mac belongs to m. One MAC address can belong to several Machines, such as a host with two roles.
 func (d *Directory) Learn(mac net.HardwareAddr, m Machine) {
 	d.machines[mac.String()] = slicesx.Include(d.machines[mac.String()], m)
 }
 
-// Name returns the names of the machine with this MAC, or "" if it is unknown.
+// Name returns a comma-separated list of what's known about mac, such as "real server 192.0.2.11" or "virtual router
+// 51". It returns "" if the address is unknown.
 func (d *Directory) Name(mac net.HardwareAddr) string {
 	names := slicesx.Map(d.machines[mac.String()], Machine.String)
 	if id, ok := arp.VirtualRouter(mac); ok {

@@ -20,15 +20,17 @@ type entrance struct {
 	client netip.Addr // invalid if no interface is fit for a test
 }
 
-// standsIn reports whether the test packets use another interface than real clients.
+// standsIn reports whether the test packets enter on a stand-in, an interface other than the one that real clients use.
 func (n entrance) standsIn() bool { return n.ifname != n.front }
 
 // path returns the interface to name in a firewall rule for the real clients.
 func (n entrance) path() string {
-	return cmp.Or(n.front, n.ifname) // the daemon doesn't know the front of an anycast VIP
+	return cmp.Or(n.front, n.ifname) // the daemon doesn't know where an anycast VIP's clients arrive
 }
 
-// entranceOf chooses the entrance for one of this node's VIPs. servers are the real servers behind the VIP, if any.
+// entranceOf chooses the interface and the made-up client for the test packets to one of this node's VIPs. It prefers
+// the clients' own interface, and falls back to the block's interface and then the one facing the real servers. servers
+// are the real servers behind the VIP, if any.
 func (e *examination) entranceOf(vip netip.Addr, servers []config.Real) entrance {
 	block, _ := e.blockOf(vip)
 	front := e.frontOf(block, vip)
@@ -48,8 +50,8 @@ func (e *examination) entranceOf(vip netip.Addr, servers []config.Real) entrance
 	return entrance{front: front, ifname: front}
 }
 
-// clientOn makes up a client of a VIP whose packets arrive on an interface. The result is invalid if this host
-// couldn't route such packets.
+// clientOn makes up a source address for test packets that arrive for vip on the interface ifname. The result is
+// invalid if this host couldn't route such packets.
 func (e *examination) clientOn(ifname string, block config.VRRP, vip netip.Addr) netip.Addr {
 	if client := e.unusedAddress(ifname, vip); client.IsValid() {
 		return client
@@ -85,8 +87,9 @@ func nearbyClients(vip netip.Prefix) (all []netip.Addr) {
 	return append(all, arbitraryHost(around).Next())
 }
 
-// unusedAddress returns an address in the interface's network that no known host uses. A firewall might block the
-// source of a dropped packet for a while, and such a block must not hit the peer, a router or a client.
+// unusedAddress returns an address that no known host uses, in the network that ownPrefix picks for ifname and like, or
+// the zero value if it finds none. A firewall might block the source of a dropped packet for a while, and that must not
+// hit the other node, a router or a client.
 func (e *examination) unusedAddress(ifname string, like netip.Addr) netip.Addr {
 	network := e.ownPrefix(ifname, like)
 	addr := arbitraryHost(network)
@@ -104,7 +107,7 @@ func (e *examination) isKnownHost(addr netip.Addr) bool {
 	return e.hasAddress(addr) || e.Host.Neighbours[addr] != nil
 }
 
-// arbitraryHost returns an address in a network, and always the same one.
+// arbitraryHost returns an arbitrary address in network. The same network always gives the same address.
 func arbitraryHost(network netip.Prefix) netip.Addr {
 	host := network.Masked().Addr().AsSlice()
 	for i := range host {

@@ -13,7 +13,8 @@ import (
 // webPorts are the ports of HTTP and HTTPS.
 var webPorts = []uint16{80, 443}
 
-// familyGap returns the gap if clients reach a tracked port in one IP family of its block, but not in the other.
+// familyGap returns a Gap if block v has both IPv4 and IPv6 VIPs, but clients can only reach the tracked port of s in
+// one family. It ignores a port that seems to be meant for monitoring.
 func (e *examination) familyGap(v config.VRRP, s trackedServer) (gap Gap, found bool) {
 	vips := e.clientAddresses(v)
 	served := slicesx.Filter(vips, netip.Addr.Is4)
@@ -35,7 +36,7 @@ func (e *examination) familyGap(v config.VRRP, s trackedServer) (gap Gap, found 
 	return e.describeGap(s.protocol, unserved, port), true
 }
 
-// mayServe reports whether clients may get through to a port of one of these addresses, now or after a takeover.
+// mayServe reports whether clients may get through to port on at least one of vips, now or after a takeover.
 func (e *examination) mayServe(protocol string, vips []netip.Addr, port uint16) bool {
 	return slices.ContainsFunc(vips, func(vip netip.Addr) bool {
 		r := request{protocol: protocol, to: netip.AddrPortFrom(vip, port)}
@@ -43,8 +44,8 @@ func (e *examination) mayServe(protocol string, vips []netip.Addr, port uint16) 
 	})
 }
 
-// mayFindSocket reports whether a socket accepts a request. A server that binds single addresses of the family may also
-// bind the virtual one when that arrives.
+// mayFindSocket reports whether a socket accepts r now, or may do so once this host holds the VIP. A server that binds
+// specific addresses in the VIP's family may also bind the VIP when it appears.
 func (e *examination) mayFindSocket(r request) bool {
 	vip := r.to.Addr()
 	return slices.ContainsFunc(e.Host.Listeners, func(l facts.Listener) bool {
@@ -60,7 +61,8 @@ func (e *examination) mayFindSocket(r request) bool {
 	})
 }
 
-// describeGap explains why the addresses of one family are not served at a port.
+// describeGap returns the Gap for a port that isn't served on the VIPs in unserved, which are all in one IP family. It
+// blames the firewall if there may be a socket, and the server otherwise.
 func (e *examination) describeGap(protocol string, unserved []netip.Addr, port uint16) Gap {
 	family := "IPv6"
 	nginx := fmt.Sprintf("listen [::]:%d", port)
@@ -83,7 +85,7 @@ func (e *examination) describeGap(protocol string, unserved []netip.Addr, port u
 		Evidence: e.listenersAt(protocol, port),
 		Remedy:   "let the server listen on " + family + " too",
 	}
-	// A socket on a single address may belong to another server, and a bind to all addresses would collide with it.
+	// A socket on a specific address may belong to another server, and a wildcard bind would collide with it.
 	mayCollide := slices.ContainsFunc(e.socketsOn(protocol, port), func(l facts.Listener) bool {
 		return !l.At.Addr().IsUnspecified()
 	})

@@ -5,40 +5,40 @@ import (
 	"slices"
 )
 
-// Severity is the severity of a finding.
+// Severity says how urgent a finding is.
 type Severity string
 
-// The severities, the worst first.
+// The severities, from most to least severe.
 const (
-	Fault   Severity = "fault"   // something does not work now, or will not after a failover
+	Fault   Severity = "fault"   // something is broken now, or will be after a failover
 	Warning Severity = "warning" // works until something else fails
 	Note    Severity = "note"    // worth knowing
 )
 
-// ranks gives the order in which findings are sorted.
+// ranks gives each severity its sort order, with the most severe first.
 var ranks = map[Severity]int{Fault: 0, Warning: 1, Note: 2}
 
-// Finding is a mistake on this host.
+// Finding is a mistake that the doctor found on this host, with its evidence, consequence and remedy.
 type Finding struct {
 	ID       string   `json:"id"`
 	Severity Severity `json:"severity"`
 	// Title describes the mistake on one line.
 	Title string `json:"title"`
-	// Evidence is the value that was read, and its source.
+	// Evidence shows the values that the doctor read, and where they came from.
 	Evidence    string `json:"evidence"`
 	Consequence string `json:"consequence"`
 	Remedy      string `json:"remedy"`
 }
 
-// Kind is a kind of finding. docs/reference/findings.md lists them.
+// Kind is what all findings with the same ID have in common. docs/reference/findings.md lists every kind.
 type Kind struct {
 	ID       string
 	Severity Severity
-	// Consequence is the same for all findings of the kind.
+	// Consequence says what goes wrong if the mistake isn't fixed.
 	Consequence string
 }
 
-// Kinds returns all kinds of findings, in the order of the examination.
+// Kinds returns every kind of finding, in the order in which docs/reference/findings.md lists them.
 func Kinds() []Kind {
 	return slices.Concat(
 		addressKinds, arpKinds, forwardingKinds, pathKinds, reachKinds, networkKinds, clientPortKinds, publishedKinds,
@@ -46,7 +46,7 @@ func Kinds() []Kind {
 	)
 }
 
-// Examine checks for every kind of mistake. The worst findings come first.
+// Examine runs every check on the given facts, and returns the findings with the most severe first.
 func Examine(in Input) []Finding {
 	e := newExamination(in)
 	arp := arpRules{e}
@@ -94,7 +94,8 @@ func Examine(in Input) []Finding {
 	return e.findings
 }
 
-// found adds a finding of the kind with this ID, which must exist.
+// found records a finding, taking its severity and consequence from the Kind with this ID. It panics if there's no such
+// Kind.
 func (e *examination) found(id, title, evidence, remedy string) {
 	kinds := Kinds()
 	i := slices.IndexFunc(kinds, func(k Kind) bool { return k.ID == id })
@@ -109,7 +110,8 @@ func (e *examination) found(id, title, evidence, remedy string) {
 	})
 }
 
-// firstTime records a topic and subject, and reports whether they are new, so that a mistake is reported only once.
+// firstTime reports whether this is the first call with this topic and subject. Checks use it to avoid reporting the
+// same mistake twice. subject must be comparable.
 func (e *examination) firstTime(topic string, subject any) bool {
 	key := [2]any{topic, subject}
 	seen := e.seen[key]

@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// firewallKinds concern packets that netfilter drops.
+// firewallKinds lists the findings about packets that this host's firewall drops, or may drop.
 var firewallKinds = []Kind{
 	{
 		"firewall-vrrp", Fault,
@@ -41,28 +41,30 @@ var firewallKinds = []Kind{
 	{"firewall-untested", Note, "if it drops them, clients get no answer"},
 }
 
-// IsOfFirewall reports whether a finding is about packets that netfilter drops.
+// IsOfFirewall reports whether f is about packets that the firewall drops, or may drop.
 func (f Finding) IsOfFirewall() bool {
 	return slices.ContainsFunc(firewallKinds, func(k Kind) bool { return k.ID == f.ID })
 }
 
-// markKinds concern services that match packets by firewall mark.
+// markKinds lists the findings about services that match packets by firewall mark.
 var markKinds = []Kind{
 	{"mark-missing", Fault, "the packets are not balanced, because the service matches them by their mark"},
 }
 
-// drop is a finding about packets that one rule drops.
+// drop is a finding in the making. It collects the test packets that one firewall rule drops, so that they're reported
+// together.
 type drop struct {
 	id, evidence, title string
-	remedy              string // with %s for the command that accepts the packets
-	// These fields make up that command. The field accept has a match for each kind of dropped packet.
+	remedy              string // %s stands for the command that accepts the packets
+	// path, blocker and accept are used to build the command that accepts the packets. accept has a match for each kind
+	// of dropped packet.
 	path    firewall.Path
 	blocker firewall.Blocker
 	accept  []firewall.Match
 }
 
-// firewall reports test packets, and packets between directors, that the firewall drops or does not
-// mark.
+// firewall adds the findings from the firewall test: packets that were dropped or lacked their firewall mark, and
+// anything that couldn't be tested.
 func (e *examination) firewall() {
 	if e.Segment == nil {
 		return
@@ -92,6 +94,7 @@ func (e *examination) firewall() {
 		e.found("firewall-unclear", title, evidence, traceRemedy)
 	}
 	e.reportUntested()
+	// If haldir hasn't started yet, don't report the drops that it will fix by turning on conntrack.
 	if !e.active() {
 		e.assumeConntrack()
 	}
@@ -99,10 +102,11 @@ func (e *examination) firewall() {
 	e.reportTakeoverStalls()
 }
 
-// traceRemedy is the remedy if the doctor cannot tell what the firewall does.
+// traceRemedy is the remedy when the doctor can't tell what the firewall does.
 const traceRemedy = "nft monitor trace shows the rules that a packet passes"
 
-// drops adds a finding for each rule that drops packets of a kind.
+// drops reports the test packets that didn't get through the firewall or lacked their firewall mark. Packets of the
+// same kind that the same rule drops share one finding.
 func (e *examination) drops() {
 	all := e.outcomes()
 	drops := make(map[string]*drop)
@@ -120,6 +124,7 @@ func (e *examination) drops() {
 		case o.mark != 0:
 			e.unmarked(o.test, o.packetTrace)
 			continue
+		// reportTrackedServers and reportTakeoverStalls report their own drops.
 		case o.ofTrackedServer(), o.packetTrace.Arrived(), o.stage == stageResuming:
 			continue
 		case o.dependsOnFront(): // reportUntested has a note for all of these
@@ -169,7 +174,8 @@ func (e *examination) drops() {
 	}
 }
 
-// reportTakeoverStalls adds a finding if the firewall drops the replies in connections that this host has only learned.
+// reportTakeoverStalls adds a finding if the firewall would drop NAT replies after a takeover. Connection sync copies
+// the IPVS entries but not conntrack's, so the new master's firewall doesn't know these connections.
 func (e *examination) reportTakeoverStalls() {
 	dropped := slicesx.Filter(e.outcomes().real, func(o outcome) bool {
 		return o.stage == stageResuming && o.dropped() && !o.dependsOnFront()
@@ -185,8 +191,8 @@ func (e *examination) reportTakeoverStalls() {
 	e.found("firewall-takeover", "the firewall drops "+dropped[0].what, evidence, remedy)
 }
 
-// unforwarded adds a finding if a reply cannot be tested because haldir has not enabled forwarding yet. While haldir
-// runs, other findings report a host that does not forward.
+// unforwarded adds a note that NAT replies can't be tested, because haldir hasn't enabled IP forwarding yet. It does
+// nothing once haldir has started, since other findings then report a host that doesn't forward.
 func (e *examination) unforwarded(t test) {
 	if !e.active() && e.firstTime("firewall-untested", nil) {
 		title := fmt.Sprintf("the firewall may drop %s", t.what)
@@ -196,7 +202,8 @@ func (e *examination) unforwarded(t test) {
 	}
 }
 
-// realTrace returns the path of a real packet between directors that the test stands for, preferably a dropped one.
+// realTrace looks in between, the traces of real traffic between the nodes, for a packet of the kind that t tests. It
+// prefers a dropped packet to one that arrived.
 func (e *examination) realTrace(t test, between []firewall.PacketTrace) (packetTrace firewall.PacketTrace, seen bool) {
 	in, _ := e.Host.Link(t.packet.In)
 	out, _ := e.Host.Link(t.packet.Out)
@@ -215,7 +222,7 @@ func (e *examination) realTrace(t test, between []firewall.PacketTrace) (packetT
 	return packetTrace, seen
 }
 
-// standsFor reports whether a test packet stands for a packet between directors.
+// standsFor reports whether w traces a real advert or message between the nodes of the kind that t tests.
 func (e *examination) standsFor(t test, w firewall.PacketTrace) bool {
 	protocol, source, destination := w.Ends()
 	betweenDirectors := t.id == "firewall-vrrp" || t.id == "firewall-peers"
@@ -236,7 +243,7 @@ func (e *examination) standsFor(t test, w firewall.PacketTrace) bool {
 	return sameVRID && !e.sendsForeignAdverts(source, t.router)
 }
 
-// match returns a match for the packets that the test stands for.
+// match returns a firewall match for the real packets that t tests, for use in a rule that accepts them.
 func (t test) match() firewall.Match {
 	p := t.packet
 	name := "tcp"

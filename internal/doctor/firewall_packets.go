@@ -16,60 +16,63 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// protocolNumbers lacks SCTP, for which there are no test packets.
+// protocolNumbers maps a protocol's name in the config to its IP protocol number. SCTP is left out, because there are
+// no test packets for it.
 var protocolNumbers = map[string]uint8{"tcp": rawip.TCP, "udp": rawip.UDP}
 
 // protocolARP stands for ARP in a test packet, because ARP has no IP protocol number.
 const protocolARP = 0
 
-// test is a test packet, with the real packets that it stands for.
+// test is one firewall test: a packet to send through this host's firewall, and a description of the real traffic that
+// it represents.
 type test struct {
-	// id is the kind of finding if the packet is dropped. It is empty for a tracked server, which reportTrackedServers
-	// judges.
+	// id is the kind of finding to report if the packet is dropped. It's empty for a tracked server, because
+	// reportTrackedServers handles those.
 	id            string
-	what          string  // names the real packets in a finding
-	request       request // zero unless the packet belongs to the connection of a client
+	what          string  // describes the real packets in a finding
+	request       request // zero unless the packet is part of a client's connection to this node
 	stage         stage
 	conntrackFlaw conntrackFlaw
 	packet        nftrace.Packet
 	replies       firewall.Replies // zero unless the packet is the reply of a real server
 	entrance      entrance         // zero unless the packet passes the interface that faces the clients
-	// anySource is true if the real packets can have other sources.
+	// anySource is true if real packets can come from other source addresses than the test packet does.
 	anySource bool
-	// toOwnAddress is true if the packet goes to this host's own address in place of the virtual address, which a backup
-	// lacks.
+	// toOwnAddress is true if the packet is sent to this host's own address instead of the VIP, which a backup doesn't
+	// have.
 	toOwnAddress bool
-	// hypothetical is true if such packets do not occur with the present mode and kernel parameters.
+	// hypothetical is true if such packets don't occur with the current forwarding mode and kernel parameters.
 	hypothetical bool
-	nat          bool   // the packet belongs to a service with NAT
-	router       uint8  // the VRID of adverts
+	nat          bool   // the packet belongs to a nat or snat service
+	router       uint8  // the VRID, if the packet is an advert
 	mark         uint32 // the firewall mark that the packet must have when it reaches IPVS
 	service      string // the name of the service with that mark
 }
 
-// ofTrackedServer reports whether the test stands for the requests for a tracked server.
+// ofTrackedServer reports whether t tests client requests to a local server that a tracker checks.
 func (t test) ofTrackedServer() bool { return t.id == "" }
 
-// testPlan lists the tests for a host.
+// testPlan lists the firewall tests that apply to this host.
 type testPlan struct {
-	list    []test // the tests whose packets can be sent
-	skipped []skippedTest
+	list    []test        // the tests whose packets can be sent
+	skipped []skippedTest // the tests whose packets can't
 }
 
-// testBuilder collects the tests for a host.
+// testBuilder builds the testPlan for an examination.
 type testBuilder struct {
 	*examination
 	testPlan
-	hasNAT bool // a service has NAT, for which haldir may turn tracking on
+	hasNAT bool // some service uses NAT, so haldir may turn on net.ipv4.vs.conntrack
 }
 
-// maxTests limits the test packets of a host with thousands of services.
+// maxTests caps how many firewall tests are run, which matters on a host with thousands of services.
 const maxTests = 2000
 
-// tests returns the tests that can be run on this host.
+// tests returns the firewall tests whose packets can be sent on this host.
 func (e *examination) tests() []test { return e.plan().list }
 
-// plan returns the tests for this host. It does not depend on what was observed in the segment.
+// plan returns the firewall tests for this host, and caches them. It doesn't depend on e.Segment, so the examination
+// that lists the packets and the one that evaluates their traces number the tests the same way.
 func (e *examination) plan() *testPlan {
 	if e.cachedPlan == nil {
 		b := &testBuilder{examination: e, hasNAT: slices.ContainsFunc(e.served, config.Service.NAT)}
@@ -79,7 +82,8 @@ func (e *examination) plan() *testPlan {
 	return e.cachedPlan
 }
 
-// addAll adds every test that applies to this host.
+// addAll adds every firewall test that applies to this host, or only those for client traffic if onlyClientPorts is
+// set.
 func (b *testBuilder) addAll() {
 	if b.onlyClientPorts {
 		b.addClientPorts()
@@ -108,7 +112,7 @@ func (b *testBuilder) addAll() {
 	b.addClientPorts()
 }
 
-// addClientPorts adds tests with the packets of services and of tracked servers on their director.
+// addClientPorts adds the firewall tests for this node's tracked servers and services.
 func (b *testBuilder) addClientPorts() {
 	for _, v := range b.blocks() {
 		b.addTrackedServers(v)
@@ -116,16 +120,17 @@ func (b *testBuilder) addClientPorts() {
 	b.addBalanced()
 }
 
-// routersByFamily returns the routers that this host is a director of, split by IP family.
+// routersByFamily returns this node's virtual routers, with each [[vrrp]] block split into one router per IP family.
 func (e *examination) routersByFamily() []config.VRRP {
 	cfg := config.Config{VRRP: e.routers, SyncGroups: e.Config.SyncGroups}
 	return cfg.Routers()
 }
 
-// clientPort is the source port of test packets, unless they have a source of their own.
+// clientPort is the default source port of test packets.
 const clientPort = 61000
 
-// packets returns two packets for each test. The second one may be empty.
+// packets returns the packets to send for the first maxTests tests. Test n's packets are at indexes 2n and 2n+1, and
+// the second is the zero Packet if the test only needs one.
 func packets(tests []test) []nftrace.Packet {
 	var list []nftrace.Packet
 	count := min(len(tests), maxTests)
@@ -135,7 +140,8 @@ func packets(tests []test) []nftrace.Packet {
 	return list
 }
 
-// add adds a test with a packet from one address to another. If the packet can't be sent, it records the reason.
+// add fills in the protocol and addresses of t's packet and adds t to the plan. from is ignored if the packet already
+// has a source. If the packet can't be sent, the test is recorded as skipped, along with the reason.
 func (b *testBuilder) add(t test, protocol uint8, from netip.Addr, to netip.AddrPort) {
 	t.packet.Protocol = protocol
 	t.packet.Destination = to
@@ -168,7 +174,8 @@ func carries(l netif.Link) bool { return l.Up && l.Carrier }
 func receivedOn(on string) nftrace.Packet { return nftrace.Packet{In: on} }
 func sentOn(on string) nftrace.Packet     { return nftrace.Packet{Out: on} }
 
-// addDirectorTraffic adds tests with packets between the directors of a router, in both directions.
+// addDirectorTraffic adds firewall tests for the adverts and messages between the nodes of virtual router v, in both
+// directions.
 func (b *testBuilder) addDirectorTraffic(v config.VRRP) {
 	multicast := len(v.Peers) == 0
 	add := func(suffix string, packet nftrace.Packet, from, to netip.Addr) {
@@ -203,13 +210,15 @@ func (b *testBuilder) addDirectorTraffic(v config.VRRP) {
 	}
 }
 
-// ownAddress returns the result of ownPrefix without its length.
+// ownAddress returns one of this host's non-VIP addresses on ifname, chosen as in ownPrefix, or the zero value if
+// there's none.
 func (e *examination) ownAddress(ifname string, like netip.Addr) netip.Addr {
 	return e.ownPrefix(ifname, like).Addr()
 }
 
-// ownPrefix returns a non-virtual address of the interface, of the same kind as the parameter like. It prefers an
-// address whose network contains that parameter.
+// ownPrefix returns one of this host's non-VIP addresses on ifname, with its prefix length, or the zero value if
+// there's none. The address is in the same IP family as like, and is link-local only if like is. One whose network
+// contains like is preferred.
 func (e *examination) ownPrefix(ifname string, like netip.Addr) (own netip.Prefix) {
 	for _, a := range e.Host.Addresses {
 		addr := a.Prefix.Addr()
@@ -228,7 +237,7 @@ func (e *examination) ownPrefix(ifname string, like netip.Addr) (own netip.Prefi
 	return own
 }
 
-// addConnectionSync adds tests with packets that synchronise connections.
+// addConnectionSync adds firewall tests for the kernel's connection sync packets, in both directions.
 func (b *testBuilder) addConnectionSync() {
 	s := b.Config.Sync
 	if s == nil || len(b.blocks()) == 0 {
@@ -254,7 +263,7 @@ func (b *testBuilder) addConnectionSync() {
 	b.add(incoming, rawip.UDP, b.unusedAddress(s.Interface, like), to)
 }
 
-// addResolution adds a test with an ARP request or a neighbour solicitation for an address.
+// addResolution adds a firewall test for an ARP request or neighbor solicitation that asks for addr on ifname.
 func (b *testBuilder) addResolution(ifname string, addr netip.Addr) {
 	t := test{
 		id:     "firewall-arp",
@@ -273,7 +282,8 @@ func (b *testBuilder) addResolution(ifname string, addr netip.Addr) {
 	b.add(t, rawip.ICMPv6, neighbour, netip.AddrPortFrom(addr, 0))
 }
 
-// addDelivered adds tests with the packets of a service on its real server.
+// addDelivered adds firewall tests for the packets that a director forwards to this real server, including the outer
+// packets of a TUN service.
 func (b *testBuilder) addDelivered(d serverRole) {
 	protocol, tested := protocolNumbers[d.service.Protocol]
 	for _, listen := range d.endpoints() {
@@ -290,7 +300,7 @@ func (b *testBuilder) addDelivered(d serverRole) {
 			}
 			director := b.unusedAddress(in, d.real.Address)
 			b.add(tunnelled, outerProtocol, director, to)
-			// The inner packet arrives on the interface that has the virtual address.
+			// The inner packet arrives on the interface that has the VIP.
 			for _, a := range b.Host.Has(listen.Addr()) {
 				in = a.Interface
 			}
@@ -308,7 +318,8 @@ func (b *testBuilder) addDelivered(d serverRole) {
 	}
 }
 
-// tunnel returns the protocol and the destination of the packets that carry packets for vip to a real server.
+// tunnel returns the IP protocol and destination of the outer packets that a TUN service uses to carry traffic for vip
+// to a real server.
 func tunnel(s config.Service, real config.Real, vip netip.Addr) (uint8, netip.AddrPort) {
 	to := netip.AddrPortFrom(real.Address, s.Attributes.Tunnel.Port)
 	kind := s.Attributes.Tunnel.Type
@@ -323,8 +334,8 @@ func tunnel(s config.Service, real config.Real, vip netip.Addr) (uint8, netip.Ad
 	return rawip.IPIP, to
 }
 
-// addMarked adds tests with packets for the first and last address of each range of a firewall-mark service, if the
-// kernel has a service for the range's IP family.
+// addMarked adds tests that check whether packets for a firewall-mark service get their mark. It tests the first and
+// last address of each range, provided that the kernel has the service in that range's IP family.
 func (b *testBuilder) addMarked(s config.Service) {
 	for _, r := range s.Marked {
 		loaded := slices.ContainsFunc(b.Host.Table, func(l ipvsctl.LiveService) bool {

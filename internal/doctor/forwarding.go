@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// forwardingKinds concern routing and ICMP redirects.
+// forwardingKinds lists the findings about IP forwarding and ICMP redirects.
 var forwardingKinds = []Kind{
 	{
 		ID:          "forwarding-off",
@@ -41,7 +41,7 @@ var forwardingKinds = []Kind{
 	},
 }
 
-// forwardingRules examine how the kernel forwards and redirects packets.
+// forwardingRules groups the checks on IP forwarding and ICMP redirects.
 type forwardingRules struct{ *examination }
 
 // routing checks that IPv4 forwarding is on if NAT services need it, and off otherwise.
@@ -70,14 +70,16 @@ func (e forwardingRules) routing() {
 	}
 }
 
-// stopRouting returns the remedy that sets a kernel parameter for forwarding to 0.
+// stopRouting returns the remedy that turns off the named forwarding parameter, with a warning for hosts that route
+// other traffic.
 func stopRouting(name string) string {
 	return "none if this host routes for containers, virtual machines, a VPN or other hosts, which would be cut off; " +
 		"otherwise: sysctl -w " + name + "=0" + keptBySysctlFile
 }
 
-// routing6 checks IPv6 forwarding. There is a global setting and, since Linux 6.17, also a setting for each interface.
-// The global setting also makes the host ignore Router Advertisements.
+// routing6 checks that IPv6 forwarding is on if NAT services need it, and off otherwise. It can be turned on globally
+// or, since Linux 6.17, per interface with force_forwarding. The global parameter also makes the host ignore Router
+// Advertisements, which is reported if it leaves the host without a default route.
 func (e forwardingRules) routing6() {
 	global, ok := e.Host.Conf("ipv6", "all", "forwarding")
 	if !ok || !e.active() || !e.balances(forIPv6) {
@@ -143,6 +145,7 @@ func (e forwardingRules) replyInterfaces(ipv4 bool) []string {
 	return names
 }
 
+// sendRedirects reports the interfaces on which a node with services sends ICMP redirects.
 func (e forwardingRules) sendRedirects() {
 	if !e.active() || len(e.served) == 0 {
 		return
@@ -164,6 +167,8 @@ func (e forwardingRules) sendRedirects() {
 	}
 }
 
+// acceptRedirects reports a NAT real server that accepts ICMP redirects, which could lead its replies around the
+// director.
 func (e forwardingRules) acceptRedirects() {
 	for _, d := range e.serverRoles {
 		family := "ipv6"
@@ -192,9 +197,10 @@ func (e forwardingRules) acceptRedirects() {
 	}
 }
 
-// accepts reports whether the kernel accepts redirects. For IPv4 a host accepts them if
-// either value is set, a router only if both are. For IPv6 the value of the interface
-// decides, and a router accepts none.
+// accepts reports whether the kernel accepts ICMP redirects on an interface. all and own are accept_redirects for "all"
+// and for the interface, and router is the interface's forwarding parameter. For IPv4, a host accepts redirects if
+// either value is set, and a router only if both are. For IPv6, only the interface's value counts, and a router accepts
+// none.
 func accepts(family string, all, own, router int) bool {
 	switch {
 	case family == "ipv6":

@@ -15,7 +15,8 @@ type Gap struct {
 	What, Evidence, Remedy string
 }
 
-// gaps returns at most one gap for each tracked server, and none for a server that counts as closed anyway.
+// gaps returns the tracked ports that clients can only reach on some VIPs or in one IP family. There's at most one Gap
+// for each tracked server, and none for a server whose port counts as Closed anyway.
 func (e *examination) gaps() (all []Gap) {
 	for _, v := range e.blocks() {
 		for _, s := range trackedServers(e.Config, v) {
@@ -31,10 +32,11 @@ func (e *examination) gaps() (all []Gap) {
 	return all
 }
 
-// onPurpose precedes the command that opens a port on one VIP.
+// onPurpose is the start of the remedy for a port that's closed on one VIP. The command that opens the port follows it.
 const onPurpose = `if that's on purpose, see "Closed ports on the master" in docs/reference/status.md; otherwise: `
 
-// vipGap returns the gap if the firewall closes a tracked port on one VIP, but not on another.
+// vipGap returns a Gap if the firewall closes the tracked port of s on one VIP but not on another, unless the port may
+// be meant for monitoring only.
 func (e *examination) vipGap(v config.VRRP, s trackedServer) (gap Gap, found bool) {
 	tracked, others := e.listenedRequests(v, s)
 	r, found := e.closedAtOneVIP(tracked)
@@ -52,8 +54,9 @@ func (e *examination) vipGap(v config.VRRP, s trackedServer) (gap Gap, found boo
 	}, true
 }
 
-// closedAtOneVIP takes the requests for one port, and returns one that the firewall drops although another may pass.
-// It ignores a closed gateway address (see decisive), and leaves it to familyGap to compare IPv4 with IPv6.
+// closedAtOneVIP takes the requests for one port on several VIPs, and returns one that the firewall drops although
+// another may pass. It ignores a closed gateway address in "also" (see decisive), and leaves it to familyGap to compare
+// IPv4 with IPv6.
 func (e *examination) closedAtOneVIP(requests []request) (closed request, found bool) {
 	passing := slicesx.Filter(requests, e.isAdmitted(Open, Doubtful))
 	return slicesx.Find(e.decisive(requests), func(r request) bool {
@@ -64,7 +67,7 @@ func (e *examination) closedAtOneVIP(requests []request) (closed request, found 
 	})
 }
 
-// reportGaps adds a finding for each gap.
+// reportGaps adds a finding for each tracked port that clients can only reach on some of its block's VIPs.
 func (e *examination) reportGaps() {
 	for _, gap := range e.gaps() {
 		e.found(gap.id, gap.What, gap.Evidence, gap.Remedy)

@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// kernelKinds concern kernel modules, the settings of IPVS and connection tracking.
+// kernelKinds lists the findings about kernel modules, IPVS parameters and conntrack.
 var kernelKinds = []Kind{
 	{"module-missing", Fault, "the kernel lacks a feature that the configuration needs on this host"},
 	{"module-optional", Note, "haldir works, but without that function"},
@@ -33,9 +33,10 @@ var kernelKinds = []Kind{
 	{"conn-table-small", Warning, "the kernel searches a long list for each packet, which costs CPU time"},
 }
 
-// kernelRules examine the modules, parameters and tables of the kernel.
+// kernelRules groups the checks on the kernel's modules, parameters and tables.
 type kernelRules struct{ *examination }
 
+// ipvsSysctls reports the net.ipv4.vs parameters that this node's services need but that are set to 0.
 func (e kernelRules) ipvsSysctls() {
 	if !e.active() || len(e.Host.Table) == 0 {
 		return
@@ -64,6 +65,7 @@ func (e kernelRules) ipvsSysctls() {
 	}
 }
 
+// conntrack reports a conntrack table that's nearly full.
 func (e kernelRules) conntrack() {
 	count, ok := e.Host.Number("net/netfilter/nf_conntrack_count")
 	limit, okLimit := e.Host.Number("net/netfilter/nf_conntrack_max")
@@ -84,13 +86,14 @@ func (e kernelRules) conntrack() {
 }
 
 const (
-	// maxPerBucket is the number of connections for each bucket above which the table counts as too small.
+	// maxPerBucket is the average number of connections per bucket above which the IPVS hash table counts as too small.
 	maxPerBucket = 8
 	// maxConnTabBits is the largest value of conn_tab_bits that all kernels accept.
 	maxConnTabBits = 20
 )
 
-// buckets reports a connection table with too few buckets. The kernel sets their number when it loads ip_vs.
+// buckets reports an IPVS connection hash table that's too small for its load. The kernel fixes its size when it loads
+// ip_vs.
 func (e kernelRules) buckets() {
 	entries := e.Host.Table.Entries()
 	buckets := uint64(e.Host.Buckets)

@@ -10,18 +10,19 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// LostAdverts describes nodes that do not receive each other's adverts, although no firewall of theirs is known to
-// drop them.
+// LostAdverts describes nodes that don't receive each other's VRRP adverts, although neither node's firewall is known
+// to drop them. It holds what Remedy needs to suggest a fix.
 type LostAdverts struct {
 	Block config.VRRP
-	// Nodes names all nodes of the block. Known has their own addresses on its interface, as far as they are known.
+	// Nodes names all of the block's nodes. Known maps a node's name to its own addresses on the block's interface, as
+	// far as we know them.
 	Nodes []string
 	Known map[string][]netip.Addr
-	// MessagesArrive is set if the nodes receive each other's messages, which are UDP.
+	// MessagesArrive is set if the nodes do receive each other's status messages, which use UDP instead of VRRP.
 	MessagesArrive bool
 }
 
-// Remedy names the probable cause in the network, and what to change.
+// Remedy tells the operator what in the network is probably dropping the adverts, and what to change.
 func (l LostAdverts) Remedy() string {
 	const allow = "the network probably drops VRRP: allow IP protocol 112 between the nodes, " +
 		"in the switch or the security group"
@@ -34,7 +35,8 @@ func (l LostAdverts) Remedy() string {
 	return "the network probably drops multicast: " + l.addPeers()
 }
 
-// addPeers returns how to switch to unicast. An address that is not known becomes a placeholder.
+// addPeers returns instructions for switching to unicast adverts with the peers setting. Addresses that we don't know
+// are shown as placeholders.
 func (l LostAdverts) addPeers() string {
 	var peers []string
 	for _, router := range l.Block.Routers() {
@@ -42,7 +44,8 @@ func (l LostAdverts) addPeers() string {
 		if router.Six() {
 			placeholder = "LINK-LOCAL IPV6 ADDRESS OF "
 		}
-		// Multicast of IPv6 comes from link-local addresses, and peers must not mix them with others.
+		// IPv6 multicast comes from link-local addresses, and the peers setting must not mix those with other IPv6
+		// addresses.
 		suits := func(a netip.Addr) bool {
 			if router.Six() {
 				return a.Is6() && a.IsLinkLocalUnicast()

@@ -9,7 +9,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 )
 
-// machineKinds concern the machine, and programs that undo haldir's changes.
+// machineKinds lists the findings about the machine's scheduling and clock, and about other software that undoes
+// haldir's changes.
 var machineKinds = []Kind{
 	{
 		ID:          "scheduler-late",
@@ -33,10 +34,10 @@ var machineKinds = []Kind{
 	},
 }
 
-// machineRules examine the clock, and the other programs of this host.
+// machineRules groups the checks on this host's scheduling delays, clock and other network software.
 type machineRules struct{ *examination }
 
-// time reports a machine that delays processes, and a clock that is not synchronised.
+// time reports scheduling delays of an advert interval or more, and a clock that isn't synchronized.
 func (e machineRules) time() {
 	if e.Segment == nil {
 		return
@@ -68,8 +69,8 @@ func (e machineRules) time() {
 // systemdFalse lists the spellings of false in systemd settings.
 var systemdFalse = []string{"no", "false", "0", "off"}
 
-// managers reports settings with which systemd-networkd would remove haldir's routes or rules. Network managers also
-// remove virtual addresses, but haldir restores these before clients repeat a lost packet.
+// managers reports systemd-networkd settings that would remove haldir's routes or rules. Network managers remove VIPs
+// too, but that isn't reported, because haldir restores them before a client retransmits a lost packet.
 func (e machineRules) managers() {
 	m := e.Host.Managers
 	keepsRoutes := slices.Contains(systemdFalse, strings.ToLower(m.ForeignRoutes))
@@ -92,7 +93,7 @@ func (e machineRules) managers() {
 	}
 }
 
-// otherManagers looks for other programs that manage virtual addresses or the IPVS table.
+// otherManagers reports other daemons on this node that manage VIPs or the IPVS table, such as keepalived.
 func (e machineRules) otherManagers() {
 	if len(e.blocks()) == 0 || len(e.Host.OtherManagers) == 0 {
 		return
@@ -108,11 +109,12 @@ func (e machineRules) otherManagers() {
 	e.found("other-director", title, evidence, remedy)
 }
 
-// keepalivedInCharge reports whether keepalived still does the work of haldir on this host.
+// keepalivedInCharge reports whether keepalived is running here and haldir isn't, as on a host that hasn't been
+// migrated yet.
 func (e *examination) keepalivedInCharge() bool {
 	return e.Status == nil && slices.Contains(e.Host.OtherManagers, "keepalived")
 }
 
-// replaceKeepalived is the remedy before the switch.
+// replaceKeepalived is the remedy for conflicts with a keepalived that haldir hasn't replaced yet.
 const replaceKeepalived = "stopping keepalived on the master interrupts clients: " +
 	"to replace it, follow docs/keepalived.md, which begins with the backup"

@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// The kernel modules of each feature, as docs/reference/host.md lists them. The variable devices has those of tunnels.
+// The kernel modules that each feature needs, as listed in docs/reference/host.md. The tunnel modules are in devices.
 var (
 	serviceModules    = []string{"ip_vs"}
 	ruleModules       = []string{"nf_tables"}
@@ -24,27 +24,29 @@ var (
 	redirectModules   = []string{"nf_tables", "nft_chain_nat", "nft_redir", "nft_fib_inet"}
 	gueModules        = []string{"fou"}
 
-	// Clients are served without these.
+	// These modules are optional, because clients are served without them.
 	socketModules   = []string{"inet_diag", "tcp_diag", "nf_conntrack_netlink"}
 	firewallModules = []string{"nft_ct", "nf_conntrack_netlink", "tun", "sch_ingress", "cls_u32", "act_mirred"}
 )
 
-// Modules returns the kernel modules that the configuration needs on this host.
+// Modules returns the names of the kernel modules that the config needs on this host, including optional ones. Pass
+// them to facts.Host.ReadModules before calling Examine.
 func Modules(in Input) []string {
 	kernel := kernelRules{newExamination(in)}
 	return slicesx.Map(kernel.requiredModules(), func(n requiredModule) string { return n.module })
 }
 
-// requiredModule describes a kernel module that the configuration needs.
+// requiredModule is a kernel module that the config needs on this host.
 type requiredModule struct {
 	module  string
 	id      string // the kind of finding if the module is missing
 	feature string // the first feature that needs the module
 }
 
-// requirements lists each module once.
+// requirements is a list of needed kernel modules without duplicates.
 type requirements []requiredModule
 
+// add appends the modules that aren't listed yet. id is the kind of finding to report if one is missing.
 func (r *requirements) add(id, feature string, modules ...string) {
 	for _, module := range modules {
 		if !slices.ContainsFunc(*r, func(n requiredModule) bool { return n.module == module }) {

@@ -6,8 +6,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 )
 
-// networkKinds concern a configuration that does not fit the networks of this director. They are only warnings,
-// because routes or rules elsewhere can make it work.
+// networkKinds lists the findings about a config that doesn't fit this node's networks. They're only warnings, because
+// routes or rules elsewhere can make such a config work.
 var networkKinds = []Kind{
 	{
 		ID:       string(config.RiskReturnPath),
@@ -27,7 +27,7 @@ var networkKinds = []Kind{
 	},
 }
 
-// networks repeats those warnings about the configuration that predict an outage of this director.
+// networks turns the config warnings that could lead to an outage on this node into findings.
 func (e *examination) networks() {
 	if len(e.blocks()) == 0 {
 		return

@@ -13,7 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
-// peerKinds concern what the other directors report.
+// peerKinds lists the findings that come from the other nodes' status reports.
 var peerKinds = []Kind{
 	{"config-differs", Fault, "after a failover, different services, addresses or timers apply"},
 	{
@@ -23,6 +23,7 @@ var peerKinds = []Kind{
 	},
 }
 
+// peers reports other nodes that run a different config or that miss this node's VIP announcements.
 func (e *examination) peers() {
 	if e.Status == nil {
 		return
@@ -39,16 +40,18 @@ func (e *examination) peers() {
 			remedy := fmt.Sprintf("copy the right %s to the other node, then haldir reload there", file)
 			e.found("config-differs", title, evidence, remedy)
 		}
+		// A truncated report may be missing announcements that the node did hear.
 		if !d.Partial {
 			e.unheardAnnouncements(d)
 		}
 	}
 }
 
-// announcementGrace is how long the peer may take to report that it received an announcement.
+// announcementGrace is how long the other node may take to report that it heard a VIP announcement.
 const announcementGrace = 5 * time.Second
 
-// unheardAnnouncements looks for announcements of this node that the other director did not receive.
+// unheardAnnouncements reports the VIPs that this node has announced as master (by gratuitous ARP or its IPv6
+// equivalent), but whose announcement the node d didn't hear.
 func (e *examination) unheardAnnouncements(d api.DirectorStatus) {
 	for _, r := range e.Status.Routers {
 		if r.State != vrrpstate.Master || r.Interface != d.Interface {

@@ -10,13 +10,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// publishedKinds concern the ports that Docker publishes for containers.
+// publishedKinds lists the findings about ports that Docker publishes for containers.
 var publishedKinds = []Kind{
 	{"tracker-docker-proxy", Warning, "if the server in the container dies, the tracker passes and the address stays"},
 }
 
-// publishedPorts reports trackers that only connect to docker-proxy. It gets the connections to loopback addresses;
-// NAT leads the others into the container.
+// publishedPorts reports trackers that only test whether docker-proxy accepts a connection, which it does even if the
+// container's server is dead. Only trackers on loopback addresses are affected, because NAT sends other connections
+// straight to the container.
 func (e *examination) publishedPorts() {
 	for _, v := range e.blocks() {
 		local := slicesx.Filter(e.Config.Trackers(v), func(t config.Tracker) bool {
@@ -46,7 +47,7 @@ func onlyConnects(c *config.Check) bool {
 	return c.Type == "tcp" && c.Options.Decode(&options) == nil && len(options.Expect) == 0
 }
 
-// requestRemedy returns the check that sends a request to a port.
+// requestRemedy returns a remedy that suggests an HTTP or HTTPS check for port, in place of one that only connects.
 func requestRemedy(port uint16) string {
 	keys := fmt.Sprintf(`type = "http", port = %d`, port)
 	usuallyTLS := port%1000 == 443

@@ -13,7 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// segmentKinds concern ARP answers and VRRP adverts in the segment.
+// segmentKinds lists the findings about the ARP answers and VRRP adverts that the doctor sees on the network.
 var segmentKinds = []Kind{
 	{"duplicate-vip", Fault, "clients send to the host that answered or announced itself last"},
 	{"vip-answered-by-real-server", Fault, "clients bypass the director and use only one real server"},
@@ -29,8 +29,9 @@ var segmentKinds = []Kind{
 	{"vrrp-foreign", Note, "none; other virtual routers may share the segment"},
 }
 
-// Look returns what to observe in the segments, and for how long: at least two intervals of
-// each router, within limits.
+// Look returns what facts.LookAround should observe for Examine: the VIPs to probe, the interfaces to listen on, the
+// firewall's test packets and the services to connect to. It asks to listen for twice the longest advert interval, but
+// for at least one second and at most five.
 func Look(in Input) facts.Look {
 	e := newExamination(in)
 	look := facts.Look{
@@ -62,20 +63,23 @@ func Look(in Input) facts.Look {
 	return look
 }
 
-// The limits of how long the segments are observed.
+// The minimum and maximum time that the doctor listens to the network.
 const (
 	shortestLook = time.Second
 	longestLook  = 5 * time.Second
 )
 
-// ownQuestion returns the question for an address of this host that is in the segment of a virtual address.
+// ownQuestion returns a probe for this host's own address on ifname, in the same IP family as vip. Any other host that
+// answers it is an ARP proxy. found is false if there's no suitable address.
 func (e *examination) ownQuestion(ifname string, vip netip.Addr) (q facts.Question, found bool) {
 	own := e.ownAddress(ifname, vip)
 	found = own.IsValid() && !slices.Contains(e.Config.VIPs(), own)
 	return facts.Question{Interface: ifname, Address: own}, found
 }
 
-// segmentOf returns the interface of this host in the segment of an address.
+// segmentOf returns the interface on which to probe for addr, a VIP of v. That's an interface whose network contains
+// the VIP or, on a node, the VIP's configured interface. It returns false if there's no such interface that's up and
+// uses ARP.
 func (e *examination) segmentOf(v config.VRRP, addr netip.Addr) (string, bool) {
 	for _, a := range e.Host.Addresses {
 		link, ok := e.Host.Link(a.Interface)
@@ -92,8 +96,8 @@ func (e *examination) segmentOf(v config.VRRP, addr netip.Addr) (string, bool) {
 	return name, director && usable
 }
 
-// answersOn reports whether this host answers for the given address on the interface ifname. That is the case if the
-// address is on ifname, or on a child interface of ifname with a virtual MAC address.
+// answersOn reports whether this host answers ARP for a on the interface ifname. It does if the address is on ifname
+// itself, or on a child interface with a virtual MAC address.
 func (e *examination) answersOn(ifname string, a facts.Address) bool {
 	if a.Interface == ifname {
 		return true
@@ -104,6 +108,7 @@ func (e *examination) answersOn(ifname string, a facts.Address) bool {
 	return related && child.Virtual && child.Up
 }
 
+// segment adds the findings from the ARP probes and from the adverts that were heard.
 func (e *examination) segment() {
 	if e.Segment == nil {
 		return
@@ -122,15 +127,16 @@ func (e *examination) segment() {
 	e.foreignAdverts()
 }
 
-// owners examines the stations that answered for a virtual address.
+// owners checks which hosts answered the probe for vip on ifname. It reports a VIP that no host, several hosts or a
+// real server answers for, and a wrong entry in this host's neighbor table.
 func (e *examination) owners(v config.VRRP, ifname string, vip netip.Addr, directory *Directory) {
 	all := e.Segment.Owners[facts.Question{Interface: ifname, Address: vip}]
-	// Another station that answers for this host's own address is an ARP proxy.
+	// Another host that answers for this host's own address is an ARP proxy.
 	own, _ := e.ownQuestion(ifname, vip)
 	for _, proxy := range e.Segment.Owners[own] {
 		fromProxy := func(a arp.Answer) bool { return slices.Equal(a.MAC, proxy.MAC) }
 		if !proxy.Own && slices.ContainsFunc(all, fromProxy) {
-			return // the answers show nothing about the hosts
+			return // a proxy's answers don't show who has the VIP
 		}
 	}
 
@@ -188,8 +194,8 @@ func (e *examination) owners(v config.VRRP, ifname string, vip netip.Addr, direc
 	}
 }
 
-// onlyRealServers reports whether the machines with one MAC are real servers and nothing else. In a cluster of two
-// machines, a real server is also a director, which is allowed to have virtual addresses.
+// onlyRealServers reports whether machines, the directory entries for one MAC address, describe a host that's only a
+// real server. In a two-machine cluster, a real server is also a node, so it's allowed to answer for VIPs.
 func (e *examination) onlyRealServers(machines []Machine) bool {
 	hasOtherRole := func(m Machine) bool {
 		advertises := slices.ContainsFunc(e.Segment.Adverts, func(a facts.Advert) bool { return a.Source == m.Address })
@@ -198,7 +204,8 @@ func (e *examination) onlyRealServers(machines []Machine) bool {
 	return len(machines) > 0 && !slices.ContainsFunc(machines, hasOtherRole)
 }
 
-// adverts examines the adverts that were received with the VRID of a router.
+// adverts checks the adverts that were heard with the VRID of v. It reports addresses, versions or intervals that
+// differ from the config, and more than one master.
 func (e *examination) adverts(v config.VRRP) {
 	own := addressesOf(v)
 	for _, a := range e.advertsWithIDOf(v) {
@@ -226,7 +233,8 @@ func (e *examination) adverts(v config.VRRP) {
 	}
 }
 
-// advertsWithIDOf returns the received adverts that have the interface, the VRID and the IP family of a router.
+// advertsWithIDOf returns the adverts that were heard with the same interface, VRID and IP family as the virtual router
+// v.
 func (e *examination) advertsWithIDOf(v config.VRRP) []facts.Advert {
 	ipv4 := addressesOf(v)[0].Is4()
 	return slicesx.Filter(e.Segment.Adverts, func(a facts.Advert) bool {
@@ -234,7 +242,8 @@ func (e *examination) advertsWithIDOf(v config.VRRP) []facts.Advert {
 	})
 }
 
-// masters names the hosts that are known to be master of a router.
+// masters returns the hosts that are known to be master of the virtual router v: "this host" if the daemon says so, and
+// the source address of every matching advert that isn't a resignation.
 func (e *examination) masters(v config.VRRP) (names []string) {
 	if e.isMaster(v.Name) {
 		names = append(names, "this host")
@@ -248,8 +257,8 @@ func (e *examination) masters(v config.VRRP) (names []string) {
 	return names
 }
 
-// addressesOf returns the addresses in the adverts of a router. A router without addresses advertises the IPv4 dummy
-// address (RFC 7600, section 4.8).
+// addressesOf returns the addresses that the adverts of v should contain. A virtual router without addresses advertises
+// the IPv4 dummy address (RFC 7600, section 4.8).
 func addressesOf(v config.VRRP) []netip.Addr {
 	if len(v.Addresses) == 0 {
 		return []netip.Addr{netip.MustParseAddr("192.0.0.8")}
@@ -257,7 +266,7 @@ func addressesOf(v config.VRRP) []netip.Addr {
 	return slicesx.Map(v.Addresses, netip.Prefix.Addr)
 }
 
-// sameAddresses compares regardless of order.
+// sameAddresses reports whether a and b contain the same addresses, in any order.
 func sameAddresses(a, b []netip.Addr) bool {
 	sorted := func(list []netip.Addr) []netip.Addr {
 		return slices.SortedFunc(slices.Values(list), netip.Addr.Compare)
@@ -265,7 +274,8 @@ func sameAddresses(a, b []netip.Addr) bool {
 	return slices.Equal(sorted(a), sorted(b))
 }
 
-// sendsForeignAdverts reports whether a source sends adverts with the VRID of a router, but for other addresses.
+// sendsForeignAdverts reports whether source was heard advertising the VRID id for different addresses than this node's
+// virtual router with that VRID has.
 func (e *examination) sendsForeignAdverts(source netip.Addr, id uint8) bool {
 	for _, v := range e.routersByFamily() {
 		if v.RouterID != id || v.Six() != source.Is6() {
@@ -281,7 +291,7 @@ func (e *examination) sendsForeignAdverts(source netip.Addr, id uint8) bool {
 	return false
 }
 
-// foreignAdverts reports the virtual routers in the segment that are not in the configuration.
+// foreignAdverts adds a note about virtual routers that were heard on the network but aren't in the config.
 func (e *examination) foreignAdverts() {
 	var foreign []string
 	for _, a := range e.Segment.Adverts {

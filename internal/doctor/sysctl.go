@@ -8,7 +8,7 @@ func confName(family, ifname, key string) string {
 	return "net." + family + ".conf." + strings.ReplaceAll(ifname, ".", "/") + "." + key
 }
 
-// ipvsSettingOff reports whether a kernel parameter in net.ipv4.vs is known to be 0.
+// ipvsSettingOff reports whether the kernel parameter net.ipv4.vs.NAME is known to be 0.
 func (e *examination) ipvsSettingOff(name string) bool {
 	value, known := e.Host.Number("net/ipv4/vs/" + name)
 	return known && value == 0

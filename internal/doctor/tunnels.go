@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
-// tunnelKinds concern the tunnels of real servers.
+// tunnelKinds lists the findings about tunnels on TUN real servers.
 var tunnelKinds = []Kind{
 	{"tunnel-missing", Fault, "this host cannot decapsulate the packets of TUN services"},
 	{
@@ -19,10 +19,10 @@ var tunnelKinds = []Kind{
 	},
 }
 
-// device is a tunnel interface that decapsulates packets.
+// device describes a type of tunnel interface that decapsulates packets on a real server.
 type device struct {
-	kind   string // netif.Link.Type
-	module string
+	kind   string // the interface type, as in netif.Link.Type
+	module string // the kernel module that provides it
 }
 
 // devices maps the default names of tunnel interfaces to their types and modules.
@@ -34,14 +34,14 @@ var devices = map[string]device{
 	netif.DeviceIP6GRE: {kind: "ip6gre", module: "ip6_gre"},
 }
 
-// tunnel returns the interface that decapsulates packets for a virtual address, and the size
-// of the headers that the tunnel adds.
+// tunnel returns the name of the interface that decapsulates packets for vip on this real server, and how many bytes of
+// headers the tunnel adds.
 func (d serverRole) tunnel(vip netip.Addr) (name string, overhead int) {
 	tunnel := d.service.Attributes.Tunnel
 	return netif.TunnelDevice(tunnel.Type, tunnel.Checksum, vip.Is6(), d.real.Address.Is6())
 }
 
-// tunnelRules find the mistakes of a real server that is reached through a tunnel.
+// tunnelRules groups the checks for a real server that's reached through a tunnel.
 type tunnelRules struct{ *examination }
 
 func (e tunnelRules) tunnels() {
@@ -71,7 +71,7 @@ func (e tunnelRules) hasLinkUp(kind string) bool {
 	})
 }
 
-// portOfGUE checks that the kernel has a socket that receives GUE.
+// portOfGUE checks that a real server of a GUE service has a UDP socket on the tunnel's port.
 func (e tunnelRules) portOfGUE(d serverRole) {
 	tunnel := d.service.Attributes.Tunnel
 	if tunnel.Type != "gue" || e.Host.Listeners == nil {
@@ -87,13 +87,14 @@ func (e tunnelRules) portOfGUE(d serverRole) {
 	}
 }
 
-// The sizes of the IP and TCP headers of a segment together, in bytes, for IPv4 and for IPv6.
+// The combined size of a TCP segment's IP and TCP headers in bytes, for IPv4 and for IPv6.
 const (
 	segmentHeaders  = 40
 	segmentHeaders6 = 60
 )
 
-// tunnelMTU checks that the largest packets of clients fit into the tunnel.
+// tunnelMTU checks that the largest TCP packets that clients send to at still fit this real server's MTU once the
+// tunnel has added overhead bytes.
 func (e tunnelRules) tunnelMTU(d serverRole, at netip.AddrPort, overhead int) {
 	vip := at.Addr()
 	link, ok := e.Host.Link(d.ifname)
@@ -109,8 +110,7 @@ func (e tunnelRules) tunnelMTU(d serverRole, at netip.AddrPort, overhead int) {
 	if vip.Is6() {
 		headers = segmentHeaders6
 	}
-	// Clients send segments of the size that this host announces, which depends on the
-	// route of its replies.
+	// Clients go by the MSS that this host announces, which depends on the route its replies take.
 	largest := out.MTU
 	if used[0].MTU != 0 {
 		largest = min(largest, used[0].MTU)
@@ -118,7 +118,7 @@ func (e tunnelRules) tunnelMTU(d serverRole, at netip.AddrPort, overhead int) {
 	if used[0].MSS > 0 {
 		largest = min(largest, used[0].MSS+headers)
 	}
-	// haldir realserver adds rules that lower this size.
+	// "haldir realserver apply" adds rules that lower the MSS.
 	for _, c := range e.Host.Clamps.Rules {
 		coversPort := c.Port == at.Port() || c.Port == 0
 		if c.Address == vip && coversPort {

@@ -9,10 +9,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// silenceRealServer is the remedy for a real server that answers ARP for a virtual address.
+// silenceRealServer is the remedy for a real server that answers ARP for a VIP.
 const silenceRealServer = "run haldir doctor on that real server, which prints the commands that stop its answers"
 
-// duplicateRemedy returns the remedy if several hosts have the addresses of a router.
+// duplicateRemedy returns the remedy for when several hosts have the VIPs of the virtual router v. It depends on whose
+// adverts were heard and on whether a firewall-vrrp finding has been recorded, so the firewall check has to run first.
 func (e *examination) duplicateRemedy(v config.VRRP) string {
 	const remove = "choose a different address for this pair, " +
 		"or remove it from the host that is not master, unless it is that host's own"
@@ -20,7 +21,7 @@ func (e *examination) duplicateRemedy(v config.VRRP) string {
 	masters := e.masters(v)
 	onlyOtherMaster := len(masters) == 1 && !e.isMaster(v.Name)
 	switch {
-	case onlyOtherMaster: // its adverts arrive, and those of a second one would too
+	case onlyOtherMaster: // that master's adverts arrive here, so a second master's would too
 		return remove
 	case slices.ContainsFunc(e.findings, func(f Finding) bool { return f.ID == "firewall-vrrp" }):
 		return "follow the remedy of firewall-vrrp; if the other host is no node, " + remove
@@ -31,7 +32,8 @@ func (e *examination) duplicateRemedy(v config.VRRP) string {
 	return "if both are nodes and master, " + network + "; otherwise " + remove
 }
 
-// lostAdverts returns what this host knows about the nodes of a router.
+// lostAdverts collects what this host knows about a virtual router's nodes, for the remedy when they don't hear each
+// other's adverts. Unknown node names become placeholders.
 func (e *examination) lostAdverts(router config.VRRP) LostAdverts {
 	block, _ := slicesx.Find(e.Config.VRRP, func(v config.VRRP) bool { return v.Name == config.Block(router.Name) })
 	nodes := slices.Sorted(maps.Keys(block.Priorities.ByNode))

@@ -8,20 +8,21 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// skippedTest is a test whose packet can't be sent on this host.
+// skippedTest is a firewall test whose packet can't be sent on this host, along with the reason.
 type skippedTest struct {
 	test
 	why string
 }
 
-// hasFirewall reports whether this host has rules that could drop packets, or might have.
+// hasFirewall reports whether this host has firewall tables that could drop packets. It's also true if Tables.Unread
+// says that they couldn't be listed.
 func (e *examination) hasFirewall() bool {
 	tables := e.Host.Firewall
 	return len(tables.NFT) > 0 || len(tables.Legacy) > 0 || tables.Unread
 }
 
-// testedAllClients reports whether every test for the packets of clients has run, and on the right interface. Only then
-// does the absence of a drop mean that the firewall needs nothing from haldir.
+// testedAllClients reports whether every firewall test for client traffic has run, and on the interface that clients
+// use. Only then does the absence of a drop mean that the firewall needs nothing from haldir.
 func (e *examination) testedAllClients() bool {
 	plan := e.plan()
 	traced := e.Segment != nil && e.Segment.Untraced == "" && len(e.Host.Firewall.Legacy) == 0
@@ -31,14 +32,14 @@ func (e *examination) testedAllClients() bool {
 
 func (t test) usesStandIn() bool { return t.entrance.standsIn() }
 
-// repliesUntested reports whether the replies of a listener's real servers pass through this host's firewall, and no
-// test has shown what it does to them.
+// repliesUntested reports whether s is a NAT service whose replies to r have to pass this host's firewall, and no test
+// has shown what the firewall does to them.
 func (e *examination) repliesUntested(s config.Service, r request) bool {
 	return e.hasFirewall() && s.NAT() && !e.outcomes().replyTested[r] && len(s.At(r.to).RemoteServers()) > 0
 }
 
-// whyUntested explains why the tests don't show whether a listener's connections get through the firewall. It's empty
-// if they do.
+// whyUntested explains why the firewall tests don't show whether connections to one VIP and port of s get through. It
+// returns "" if the tests are conclusive.
 func (e *examination) whyUntested(s config.Service, r request) string {
 	if a := e.admissionOf(r); a.state == Doubtful {
 		return a.what
@@ -58,11 +59,13 @@ func (n entrance) whyStandIn() string {
 		n.ifname, n.front)
 }
 
-// standInRemedy is the remedy if a test was inconclusive because it used a stand-in.
+// standInRemedy is the remedy when a firewall test was inconclusive because it had to use an interface other than the
+// clients'.
 const standInRemedy = "make sure that the port is open on that interface; " +
 	"haldir tests it there once this node has a route to its clients, which is usually when it becomes master"
 
-// reportUntested adds a note for tests that couldn't be run as they should, so that nobody takes them for passed.
+// reportUntested adds notes about firewall tests that were skipped, or were inconclusive on a stand-in interface, so
+// that nobody assumes they passed.
 func (e *examination) reportUntested() {
 	if len(e.Host.Firewall.NFT) == 0 {
 		return
