@@ -1,9 +1,24 @@
-// Package splitbrain notices that a second node is master of a virtual router, and decides when this node must
-// announce its addresses again. There are four kinds of evidence: the adverts of the second master, other hosts that
-// answer for our addresses by ARP or neighbour discovery, beacons, and the roles that other directors report. None of
-// them changes an election.
+// Package splitbrain detects a split brain, in which another host holds the VIPs of a virtual router while this node is
+// its master. That host is called the second master, although it may also be a real server or an unrelated device.
+// Clients may have learned its MAC address, so the package also decides when this node has to announce its VIPs again
+// (by gratuitous ARP or neighbor advertisement). It never changes an election: package vrrp decides which master
+// resigns.
 //
-// The Detector is a state machine: it has no goroutine, clock or file.
+// There are four kinds of evidence:
+//
+//   - Adverts from the second master, which the speaker process reports as a transition.
+//   - Answers to a query. A query is an ARP request or neighbor solicitation that a master sends for its own VIPs, and
+//     a host that answers is a claimant.
+//   - Beacons, which are small UDP packets that a node sends through the default gateway when the other node's messages
+//     stop arriving.
+//   - The roles that the other node reports in its messages. These can reveal a split brain that's already over.
+//
+// Right after a takeover or handover, the previous master may legitimately still hold the VIPs, so evidence only counts
+// after a grace period.
+//
+// The Detector is a state machine: it has no goroutine, clock or file. The director's loop feeds it evidence, calls
+// Advance at the time that Next returns, and carries out the resulting Work. See "Split brain" in
+// docs/development/internals.md for the timing.
 package splitbrain
 
 import (
@@ -23,41 +38,42 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// clockFormat is how the journal shows the start and the end of a split brain.
+// clockFormat is the format of a split brain's start and end times in the journal.
 const clockFormat = "15:04:05.000"
 
-// Detector owns what this node knows of second masters. Its methods record evidence, and Advance returns what follows
-// from it.
+// Detector tracks, for each virtual router, whether another host holds its VIPs while this node is master. Its methods
+// record evidence, and Advance returns the queries, beacons, announcements and journal events that follow from it.
 type Detector struct {
 	log     *slog.Logger
-	lines   []line                  // not logged yet
-	others  map[string]*otherMaster // by the name of the virtual router; to change an entry, use mutableOthers
-	soonest *time.Time              // caches the earliest result of otherMaster.next; nil after a change
-	queries int                     // the number of running queries
+	lines   []line                  // log lines that Advance has yet to write
+	others  map[string]*otherMaster // by virtual router name; use mutableOthers to change an entry
+	soonest *time.Time              // the earliest otherMaster.next of all routers; nil if outdated
+	queries int                     // how many ARP or neighbor queries are running
 	beacons beacons
 
 	work      Work      // what the next call of Advance returns
-	workSince time.Time // when an event was last added to work; zero if there is none
+	workSince time.Time // when a journal or role event was last added to work; zero if work has none
 }
 
-// Work is what the caller of Advance has to do.
+// Work is what Detector.Advance asks the director to do.
 type Work struct {
-	Queries []Query // to run in the background; each ends with a call of Detector.Answer
-	Beacons []Beacon
-	// Roles are events for the roles of this node. Most make a master announce its addresses again.
+	Queries []Query  // to run in the background; pass each result to Detector.Answer
+	Beacons []Beacon // to send through the default gateway
+	// Roles are events to apply to this node's roles. Most of them make a master announce its VIPs again.
 	Roles []RoleEvent
-	// Won lists the routers whose split brain has ended while this node stayed master.
+	// Won lists the virtual routers whose split brain has ended with this node still master.
 	Won    []string
-	Events []journal.Event
+	Events []journal.Event // to record in the journal
 }
 
-// RoleEvent is an event for the role of a virtual router.
+// RoleEvent is an event to apply to this node's role in the named virtual router.
 type RoleEvent struct {
 	Router string
 	desired.RoleEvent
 }
 
-// New returns a detector. The map directors is the result of Directors in an earlier process.
+// New returns a Detector that has no evidence yet. Pass what Detector.Directors returned in the previous process as
+// directors, so that beacons can be sent to nodes that this process hasn't heard from.
 func New(directors map[string]Location, log *slog.Logger) *Detector {
 	return &Detector{
 		log:     log,
@@ -66,19 +82,20 @@ func New(directors map[string]Location, log *slog.Logger) *Detector {
 	}
 }
 
-// mutableOthers returns the map others to a caller that might change its entries. It drops the cached time soonest.
+// mutableOthers returns d.others, the split brain state of each virtual router, for a caller that may change an entry.
+// A change can move the next deadline, so it invalidates the cache in d.soonest.
 func (d *Detector) mutableOthers() map[string]*otherMaster {
 	d.soonest = nil
 	return d.others
 }
 
-// Next returns when Advance has work. Zero means never.
+// Next returns when Advance should be called next, or the zero time if nothing is scheduled.
 func (d *Detector) Next() time.Time {
 	next := timex.Earlier(d.workSince, d.beacons.due)
 	return timex.Earlier(next, d.nextQuery())
 }
 
-// Advance ends the split brains that are over, and returns all work that is due.
+// Advance ends the split brains that are over, writes the queued log lines, and returns all the work that's due.
 func (d *Detector) Advance(v nodeview.View) Work {
 	if timex.Reached(d.nextQuery(), v.Now) {
 		for name, r := range d.mutableOthers() {
@@ -106,7 +123,8 @@ func (d *Detector) Advance(v nodeview.View) Work {
 	return work
 }
 
-// Tick must be called once a second. It notices directors that have fallen silent.
+// Tick must be called once a second. It notices when another node's messages have stopped, which starts the beacons and
+// later makes a master announce its VIPs again.
 func (d *Detector) Tick(v nodeview.View) {
 	d.announceAfterSilence(v)
 	if d.beacons.due.IsZero() {
@@ -114,7 +132,8 @@ func (d *Detector) Tick(v nodeview.View) {
 	}
 }
 
-// Adopt records the role that a router had before this process started.
+// Adopt records this node's role in a virtual router, and the router's advert interval. The director calls it for roles
+// that it inherits from the previous process, since there's no transition for those.
 func (d *Detector) Adopt(router string, role desired.Role, interval time.Duration) {
 	others := d.mutableOthers()
 	if others[router] == nil {
@@ -123,7 +142,8 @@ func (d *Detector) Adopt(router string, role desired.Role, interval time.Duratio
 	others[router].setRole(role, interval)
 }
 
-// Transition records a transition of a router, and its role after it.
+// Transition records a VRRP transition, along with this node's resulting role and the advert interval. A transition
+// with the reason vrrp.ReasonRival is evidence of a second master.
 func (d *Detector) Transition(t vrrp.Transition, role desired.Role, interval time.Duration, now time.Time) {
 	d.Adopt(t.Router, role, interval)
 	r := d.mutableOthers()[t.Router]
@@ -134,14 +154,15 @@ func (d *Detector) Transition(t vrrp.Transition, role desired.Role, interval tim
 	}
 	d.endIfOver(t.Router, r, role, now)
 	if t.Reason == vrrp.ReasonStalled && role.Release.Pending {
-		r.queryAt = now // find the new master at once
+		r.queryAt = now // look for the new master immediately
 	}
 	if t.To == vrrp.Master && t.From != vrrp.Master {
 		d.beacons.due = now
 	}
 }
 
-// AwaitRelease records that this node is still adding addresses, so that the previous master still has them.
+// AwaitRelease records that this node has become master but is slow to add its VIPs. The previous master keeps them in
+// the meantime, so this extends the grace periods during which that doesn't count as a split brain.
 func (d *Detector) AwaitRelease(now time.Time) {
 	released := now.Add(desired.AddReport + desired.ReleaseTimeout + releaseSlack)
 	for _, r := range d.mutableOthers() {
@@ -152,13 +173,13 @@ func (d *Detector) AwaitRelease(now time.Time) {
 	}
 }
 
-// Ongoing reports whether a router has a second master now.
+// Ongoing reports whether a virtual router is currently in a split brain.
 func (d *Detector) Ongoing(router string) bool {
 	r := d.others[router]
 	return r != nil && r.ongoing()
 }
 
-// Report returns the last second master of each router that has had one.
+// Report returns, by name, the current or most recent second master of each virtual router that has had a split brain.
 func (d *Detector) Report() map[string]eligibility.OtherMaster {
 	all := make(map[string]eligibility.OtherMaster)
 	for name, r := range d.others {
@@ -169,32 +190,33 @@ func (d *Detector) Report() map[string]eligibility.OtherMaster {
 	return all
 }
 
-// line is a line of the log about a virtual router.
+// line is a log line about a virtual router that's waiting for Advance to write it.
 type line struct {
 	level           slog.Level
 	router, message string
 	attrs           []any
 }
 
-// logLater queues a line for Advance, which adds the addresses and logs it. It does not make Advance due, so the
-// caller also records an event.
+// logLater queues a log line, which Advance writes with the virtual router's VIPs added. Queuing a line doesn't make
+// Advance due, so the caller must also record an event.
 func (d *Detector) logLater(level slog.Level, router, message string, attrs ...any) {
 	d.lines = append(d.lines, line{level: level, router: router, message: message, attrs: attrs})
 }
 
-// record adds an event for the journal to the work.
+// record queues a journal event for Advance to return, and makes Advance due.
 func (d *Detector) record(e journal.Event, now time.Time) {
 	d.work.Events = append(d.work.Events, e)
 	d.workSince = now
 }
 
-// changeRole adds an event for the role of a router to the work.
+// changeRole queues an event for this node's role in a virtual router, and makes Advance due.
 func (d *Detector) changeRole(router string, e desired.RoleEvent, now time.Time) {
 	d.work.Roles = append(d.work.Roles, RoleEvent{router, e})
 	d.workSince = now
 }
 
-// reannounce announces the addresses of the routers of which this node is master, if their role needs it.
+// reannounce asks for the VIPs to be announced again for each virtual router of which this node is master and for whose
+// role needs returns true.
 func (d *Detector) reannounce(v nodeview.View, needs func(desired.Role) bool) {
 	for name, role := range v.Roles {
 		if role.State == vrrp.Master && needs(role) {
@@ -203,7 +225,7 @@ func (d *Detector) reannounce(v nodeview.View, needs func(desired.Role) bool) {
 	}
 }
 
-// reportBegin logs and records that a split brain has begun.
+// reportBegin queues the log line and the journal event for the start of a split brain.
 func (d *Detector) reportBegin(router string, r *otherMaster, now time.Time) {
 	d.logLater(slog.LevelError, router, "split brain: another host has the virtual addresses too",
 		"with", r.With, "evidence", r.Evidence)
@@ -218,8 +240,8 @@ func (d *Detector) reportBegin(router string, r *otherMaster, now time.Time) {
 	d.record(e, now)
 }
 
-// endIfOver reports the end of a split brain if it is over. If this node stays master, it announces its addresses
-// again: hosts may have learned the MAC address of the second master.
+// endIfOver ends a virtual router's split brain if it's over, and queues the log line and journal event. If this node
+// is still master, it announces its VIPs again, because hosts may have learned the second master's MAC address.
 func (d *Detector) endIfOver(router string, r *otherMaster, role desired.Role, now time.Time) {
 	began := r.Since
 	ended := r.endTime(now)

@@ -11,61 +11,64 @@ import (
 )
 
 const (
-	// queryInterval is how often a master queries whether another host has one of its addresses.
+	// queryInterval is how often a master normally checks, by ARP or neighbor discovery, whether another host answers
+	// for one of its VIPs.
 	queryInterval = 30 * time.Second
-	// querySpacing is the minimum average time between two queries, over all routers. So a node with a thousand routers
-	// queries each router less often.
+	// querySpacing is the minimum average time between routine queries, across all virtual routers. A node with a
+	// thousand routers therefore checks each one less often than every queryInterval.
 	querySpacing = 100 * time.Millisecond
-	// urgentInterval replaces queryInterval during a split brain. Once the second master stops
-	// answering, the hosts that used it have to be corrected at once.
+	// urgentInterval replaces queryInterval during a split brain, because once the second master stops answering, the
+	// hosts that were using it need a new announcement immediately. It's also the shortest interval between beacons.
 	urgentInterval = 200 * time.Millisecond
-	// forgetAfter is how long a second master may give no sign before it counts as gone. The limit is never shorter
-	// than two advertisement intervals.
+	// forgetAfter is how long we go without evidence of a second master before it counts as gone. otherMaster.expiry
+	// raises that to at least two advert intervals, and adds one more.
 	forgetAfter = 2 * time.Second
-	// endedForgetAfter replaces forgetAfter if the second master reports that it gave way. If it stays master
-	// nevertheless, it is seen again within this time, because the speaker reports its adverts once a second.
+	// endedForgetAfter replaces forgetAfter once the second master reports that it has resigned. If it's in fact still
+	// master, we'll notice within this time, because the speaker reports its adverts once a second.
 	endedForgetAfter = time.Second
-	// spareQueries is how many queries about the same address may get no answer before a second master counts as
-	// gone. On a busy machine an answer may come too late.
+	// spareQueries is how many unanswered queries we need, on top of one for each VIP, before a second master counts as
+	// gone. On a busy machine, an answer may arrive too late.
 	spareQueries = 2
-	// minWait is the shortest delay between a claim and a query, and also the shortest timeout of a query. The delay is
-	// needed because the speaker might be about to report that this node is no longer master.
+	// minWait is the shortest delay between another host claiming a VIP and our query for it, and also a query's
+	// shortest timeout. We wait because the speaker may be about to report that this node is no longer master.
 	minWait = 20 * time.Millisecond
-	// releaseSlack is how long a previous master may take to remove its addresses after desired.ReleaseTimeout.
+	// releaseSlack is the extra time that we give the previous master to remove its VIPs after desired.ReleaseTimeout.
 	releaseSlack = 100 * time.Millisecond
-	// MaxQueryTimeout is how long a query waits for an answer at most.
+	// MaxQueryTimeout is the longest that an ARP or neighbor query waits for an answer.
 	MaxQueryTimeout = 200 * time.Millisecond
 )
 
-// otherMaster is what a master knows of a second one.
+// otherMaster is the split brain state of one virtual router: the evidence of a second master, if there is any, and the
+// schedule of the ARP or neighbor queries that look for one.
 type otherMaster struct {
-	role       ownRole       // of this node; while it hands over, evidence does not count
-	interval   time.Duration // between the adverts of the router
-	graceUntil time.Time     // until then, the previous master may still have the addresses
-	queryAt    time.Time     // when the next query is due; zero while one runs
-	queries    int           // the number of queries so far; they ask for the router's addresses in turn
-	addresses  int           // how many addresses the router has
-	unanswered int           // the number of queries since the last answer
+	role       ownRole       // this node's role; evidence doesn't count during a handover
+	interval   time.Duration // the virtual router's advert interval
+	graceUntil time.Time     // until then, the previous master may legitimately still hold the VIPs
+	queryAt    time.Time     // when the next query is due; zero while one is running or none is planned
+	queries    int           // how many queries have been started; they take the router's VIPs in turn
+	addresses  int           // how many VIPs the virtual router has
+	unanswered int           // how many queries in a row have had no answer
 
-	// ledFrom and ledUntil are the start and end of this node's last mastership. They are compared with the successor's
-	// report, and are zero after that comparison. They are also zero if this node already saw a second master.
+	// ledFrom and ledUntil are when this node last became master and stopped being master. takeOverlap compares them
+	// with the new master's report and then clears them. They aren't set if we'd already noticed the split brain.
 	ledFrom, ledUntil time.Time
 
 	eligibility.OtherMaster
-	lastRelease time.Time // when the second master last seemed to have released the addresses
-	ended       time.Time // when it stopped being master, as it reports; zero if it has not reported that
+	lastRelease time.Time // when the second master last seemed to have released the VIPs
+	ended       time.Time // when the second master says it stopped being master; zero if it hasn't said so
 }
 
-// ownRole is the part of a desired.Role that the evidence depends on.
+// ownRole is the part of this node's desired.Role that split brain detection needs.
 type ownRole struct {
 	State              vrrp.State
 	Since, MasterSince time.Time
 }
 
-// ongoing reports whether a split brain has begun, and has not ended.
+// ongoing reports whether the virtual router is currently in a split brain.
 func (o *otherMaster) ongoing() bool { return !o.Since.IsZero() }
 
-// setRole updates the evidence after a change of this node's role.
+// setRole records this node's role and the advert interval. Becoming master starts the grace period and schedules a
+// query for its end, and losing the role cancels the next query.
 func (o *otherMaster) setRole(role desired.Role, interval time.Duration) {
 	previous := o.role
 	o.role = ownRole{State: role.State, Since: role.Since, MasterSince: role.MasterSince}
@@ -87,8 +90,8 @@ func (o *otherMaster) setRole(role desired.Role, interval time.Duration) {
 	}
 }
 
-// grace returns how long after a takeover the previous master might still have the addresses. It keeps them until the
-// new master has announced them.
+// grace returns how long the previous master may still hold the VIPs after this node became master for the given
+// reason. A master that resigned or was preempted keeps them until the new master has announced them.
 func (o *otherMaster) grace(reason vrrp.Reason) time.Duration {
 	if reason == vrrp.ReasonMasterResigned || reason == vrrp.ReasonPreempted {
 		return max(2*o.interval, desired.ReleaseTimeout+releaseSlack)
@@ -96,7 +99,7 @@ func (o *otherMaster) grace(reason vrrp.Reason) time.Duration {
 	return max(2*o.interval, 2*minWait)
 }
 
-// suspect starts a query soon, because another host has claimed an address.
+// suspect moves a master's next query forward, because another host has claimed one of its VIPs.
 func (o *otherMaster) suspect(now time.Time) {
 	delay := max(minWait, o.interval/2)
 	soon := timex.Later(now.Add(delay), o.graceUntil)
@@ -106,7 +109,7 @@ func (o *otherMaster) suspect(now time.Time) {
 	}
 }
 
-// queryTimeout returns how long a query waits for an answer.
+// queryTimeout returns how long an ARP or neighbor query for this virtual router should wait for an answer.
 func (o *otherMaster) queryTimeout() time.Duration {
 	if !o.role.State.Holds() {
 		return MaxQueryTimeout
@@ -115,15 +118,17 @@ func (o *otherMaster) queryTimeout() time.Duration {
 	return min(timeout, MaxQueryTimeout)
 }
 
-// queryStarted records the start of a query about a router with the given number of addresses.
+// queryStarted records that a query for one of the virtual router's VIPs has started. addresses is how many VIPs the
+// router has.
 func (o *otherMaster) queryStarted(addresses int) {
 	o.queryAt = time.Time{}
 	o.queries++
 	o.addresses = addresses
 }
 
-// queryEnded records the result of a query; claimant is empty if no host answered. It reports whether a
-// split brain begins. The next query is later on a node with many routers.
+// queryEnded records a query's result on a master, schedules the next query, and reports whether a split brain has just
+// begun. claimant is the MAC address that answered, or empty. routers is how many virtual routers this node runs: the
+// more there are, the later the next query.
 func (o *otherMaster) queryEnded(now time.Time, claimant string, routers int) (begins bool) {
 	if o.role.State != vrrp.Master {
 		return false
@@ -140,7 +145,9 @@ func (o *otherMaster) queryEnded(now time.Time, claimant string, routers int) (b
 	return begins
 }
 
-// recordEvidence records evidence of a second master. It reports whether a split brain begins.
+// recordEvidence records a sign of a second master and reports whether a split brain has just begun. with is that
+// master's IP or MAC address, and evidence says how we found it. It does nothing unless this node is master and the
+// grace period after its takeover is over.
 func (o *otherMaster) recordEvidence(now time.Time, with, evidence string) (begins bool) {
 	if o.role.State != vrrp.Master || now.Before(o.graceUntil) {
 		return false
@@ -157,8 +164,8 @@ func (o *otherMaster) recordEvidence(now time.Time, with, evidence string) (begi
 	return true
 }
 
-// identify records which director or real server has the MAC address of a claimant. If either is unknown, the earlier
-// result for the same claimant stays, because an answer may have been lost.
+// identify records which node (director) or real server owns claimant, the MAC address that answered for a VIP. If
+// either address is zero, we keep what we knew about the same claimant, because an answer may have been lost.
 func (o *otherMaster) identify(claimant string, director, server netip.Addr) {
 	newClaimant := claimant != o.With
 	if newClaimant || director.IsValid() {
@@ -169,8 +176,8 @@ func (o *otherMaster) identify(claimant string, director, server netip.Addr) {
 	}
 }
 
-// recordMastership records the mastership that the second master reports after it has given way. It may
-// have begun long before this node noticed it.
+// recordMastership corrects the times of an ongoing split brain, using the period for which the other node says it was
+// master before it resigned. That period may have begun long before we noticed.
 func (o *otherMaster) recordMastership(from, until time.Time) {
 	contested := o.role.State.Holds() && o.ongoing()
 	if !contested || !from.Before(until) {
@@ -181,8 +188,8 @@ func (o *otherMaster) recordMastership(from, until time.Time) {
 	o.ended = until
 }
 
-// endTime returns when a split brain ended. If this node stays master, that is the time of the last sign
-// of the second master.
+// endTime returns the end time to report for a split brain that's over. If this node is still master, that's when the
+// second master says it resigned, or else when we last saw it. Otherwise it's now.
 func (o *otherMaster) endTime(now time.Time) time.Time {
 	switch {
 	case !o.role.State.Holds():
@@ -193,9 +200,9 @@ func (o *otherMaster) endTime(now time.Time) time.Time {
 	return o.Seen
 }
 
-// expiry returns when a second master counts as gone if it gives no further sign.
+// expiry returns when the second master will count as gone, unless new evidence of it arrives.
 func (o *otherMaster) expiry() time.Time {
-	last := timex.Later(o.Seen, o.graceUntil) // earlier signs do not count
+	last := timex.Later(o.Seen, o.graceUntil) // evidence is ignored during the grace period
 	silence := max(forgetAfter, 2*o.interval)
 	if !o.ended.IsZero() {
 		silence = max(endedForgetAfter, o.interval)
@@ -203,16 +210,16 @@ func (o *otherMaster) expiry() time.Time {
 	return last.Add(silence + o.interval)
 }
 
-// gone reports whether a second master that was found by queries has stopped answering for all addresses.
+// gone reports whether a second master that we found by ARP or neighbor discovery has stopped answering for all VIPs.
 func (o *otherMaster) gone() bool {
 	enoughQueries := o.addresses + spareQueries
 	return o.Evidence == eligibility.ByARP && o.unanswered >= enoughQueries
 }
 
-// recordRelease records that the second master may have released the addresses at the given time. It reports whether
-// this node must announce them again, and does so only once for each release. The parameter reportedMaster is true if
-// the second master reported that it was master until then. The result can be wrong, but a needless announcement does
-// no harm.
+// recordRelease records that a second master may have released the VIPs at the given time. It reports whether this node
+// must announce them again, and does so only once per release. reportedMaster is true if the other node itself says it
+// was master until then, which counts even if we never noticed a split brain. The result can be wrong, but an
+// unnecessary announcement does no harm.
 func (o *otherMaster) recordRelease(at time.Time, reportedMaster bool) bool {
 	since := o.graceUntil
 	if o.ongoing() {
@@ -228,8 +235,8 @@ func (o *otherMaster) recordRelease(at time.Time, reportedMaster bool) bool {
 	return true
 }
 
-// stoppedAnswering records whether a query got an answer. At the first query that the second master no longer
-// answers, it returns the result of recordRelease.
+// stoppedAnswering records which MAC address answered a query (claimant is empty if none did). It reports whether this
+// node must announce its VIPs again because the second master has just stopped answering.
 func (o *otherMaster) stoppedAnswering(now time.Time, claimant string) bool {
 	o.unanswered++
 	if claimant != "" {
@@ -240,13 +247,13 @@ func (o *otherMaster) stoppedAnswering(now time.Time, claimant string) bool {
 	if o.Evidence != eligibility.ByARP || alreadyReleased {
 		return false
 	}
-	const reportedMaster = false // a query does not show that
+	const reportedMaster = false // only the other node's message could tell us that
 	return o.recordRelease(now, reportedMaster)
 }
 
-// takeOverlap returns how long this node and its successor were both master. The parameter since is when the
-// successor became master. The result is zero if the overlap was no longer than a normal takeover. Further calls for
-// the same mastership also return zero.
+// takeOverlap returns how long this node and its successor were both master, given that the successor became master at
+// since. It returns zero if the overlap was no longer than in a normal takeover, and otherwise counts it as a split
+// brain. It forgets when this node was master, so that repeated calls return zero.
 func (o *otherMaster) takeOverlap(since time.Time) time.Duration {
 	bothMasterSince := timex.Later(since, o.ledFrom)
 	overlap := o.ledUntil.Sub(bothMasterSince)
@@ -260,8 +267,8 @@ func (o *otherMaster) takeOverlap(since time.Time) time.Duration {
 	return overlap
 }
 
-// finishIfOver ends a split brain if the second master is gone, or if this node is no longer master. It reports
-// whether the split brain has ended.
+// finishIfOver ends an ongoing split brain if the second master is gone or this node is no longer master, and reports
+// whether it did. During a handover, it waits for the outcome.
 func (o *otherMaster) finishIfOver(now time.Time) bool {
 	if !o.ongoing() || o.role.State == vrrp.Leaving {
 		return false
@@ -274,7 +281,8 @@ func (o *otherMaster) finishIfOver(now time.Time) bool {
 	return true
 }
 
-// next returns when a query is due or the second master counts as gone; zero for never.
+// next returns when the next query is due or the second master will count as gone, whichever is first. It returns the
+// zero time if neither is scheduled.
 func (o *otherMaster) next() time.Time {
 	switch {
 	case o.role.State == vrrp.Leaving:

@@ -15,30 +15,31 @@ import (
 )
 
 const (
-	// maxQueries is how many queries may run at the same time.
+	// maxQueries is how many ARP or neighbor queries may run at the same time.
 	maxQueries = 4
-	// maxQueryAddresses is the maximum number of addresses in one query. Each address costs a few frames that every
-	// host of the segment has to read.
+	// maxQueryAddresses limits the addresses in one query, because each one costs a few frames that every host on the
+	// segment has to read.
 	maxQueryAddresses = 32
 )
 
-// Query asks which other hosts have the addresses of some routers on one interface.
+// Query tells the director to find out, by ARP or neighbor discovery on one interface, which other hosts answer for
+// some of our VIPs.
 type Query struct {
 	Interface string
-	Timeout   time.Duration
-	Addresses []netip.Addr // one of each router, all of the same family
-	// Directors are the known addresses of the other directors. If a host answers, their MAC addresses show whether
-	// it is one of them.
+	Timeout   time.Duration // how long to wait for answers
+	Addresses []netip.Addr  // one VIP per virtual router, all in the same IP family
+	// Directors are the other nodes' known addresses. If a host answers for a VIP, resolving these shows whether its
+	// MAC address belongs to one of the nodes.
 	Directors []netip.Addr
 
-	servers []netip.Addr            // real servers of the same family
-	virtual map[netip.Addr][]string // its keys are all virtual addresses; see nodeview.Index.Holders
-	routers []string                // the router of each entry of Addresses
+	servers []netip.Addr            // real servers in the same IP family, used like Directors
+	virtual map[netip.Addr][]string // only its keys matter, which are all the VIPs; see nodeview.Index.Holders
+	routers []string                // the virtual router that each entry of Addresses belongs to
 }
 
-// Known returns the addresses whose answers identify a claimant: those of the directors and real servers, and one of
-// this host. A station that answers for that one answers in the name of others, as the network of some clouds does
-// for every address.
+// Known returns the addresses to resolve in order to identify a host that answered for a VIP: the other nodes', the
+// real servers', and one of this host's own addresses, taken from present. A host that answers for our own address is
+// answering on behalf of others, as some cloud networks do for every address, so it isn't a second master.
 func (q Query) Known(present []netif.PresentAddress) []netip.Addr {
 	all := slicesx.Include(slices.Clone(q.Directors), q.servers...)
 	own, found := slicesx.Find(present, func(p netif.PresentAddress) bool {
@@ -58,12 +59,12 @@ func (q Query) Known(present []netif.PresentAddress) []netip.Addr {
 	return all
 }
 
-// covers reports whether the query is for the given interface, and for the family of the address.
+// covers reports whether the query is for the given interface and for the same IP family as address.
 func (q Query) covers(ifname string, address netip.Addr) bool {
 	return q.Interface == ifname && q.Addresses[0].Is4() == address.Is4()
 }
 
-// serversOf returns the addresses of some real servers in one family.
+// serversOf returns up to maxQueryAddresses real server addresses in one IP family.
 func serversOf(v nodeview.View, ipv4 bool) (some []netip.Addr) {
 	for _, a := range v.Reals() {
 		if a.Is4() == ipv4 && len(some) < maxQueryAddresses {
@@ -73,16 +74,17 @@ func serversOf(v nodeview.View, ipv4 bool) (some []netip.Addr) {
 	return some
 }
 
-// Answer is the result of a query.
+// Answer is the result of running a Query.
 type Answer struct {
 	Query Query
-	// Claimants and Known have the MAC address of each host that answered for an address of the query, or of
-	// Query.Known.
+	// Claimants maps each VIP in the query to the MAC address of the host that answered for it, if one did. Known does
+	// the same for the addresses from Query.Known.
 	Claimants, Known map[netip.Addr]string
-	Err              error
+	Err              error // why the query for the VIPs failed, if it did
 }
 
-// Suspect schedules a query for each of these routers, because another host has claimed one of their addresses.
+// Suspect moves the next query forward for each of these virtual routers, because another host has claimed one of their
+// VIPs by ARP or neighbor discovery.
 func (d *Detector) Suspect(routers []string, now time.Time) {
 	for _, name := range routers {
 		r := d.others[name]
@@ -90,18 +92,19 @@ func (d *Detector) Suspect(routers []string, now time.Time) {
 			continue
 		}
 		r.suspect(now)
-		if d.soonest != nil { // a query can only become earlier, so the other routers need no new look
+		if d.soonest != nil { // the query can only have moved earlier, so there's no need to rescan all routers
 			*d.soonest = timex.Earlier(*d.soonest, r.next())
 		}
 	}
 }
 
-// nextQuery returns the next time at which a query is due or a second master counts as gone. Zero means never.
+// nextQuery returns the earliest time at which any virtual router's query is due or its second master counts as gone.
+// It returns the zero time if there's none, and while maxQueries queries are running.
 func (d *Detector) nextQuery() (next time.Time) {
 	if d.queries == maxQueries {
 		return next // a running query must end first
 	}
-	if d.soonest == nil { // each turn of the director's loop asks, and there may be a thousand routers
+	if d.soonest == nil { // cached, because the director asks on every turn and there may be a thousand routers
 		for _, r := range d.others {
 			next = timex.Earlier(next, r.next())
 		}
@@ -110,7 +113,8 @@ func (d *Detector) nextQuery() (next time.Time) {
 	return *d.soonest
 }
 
-// startQueries adds the queries that are due to the work.
+// startQueries adds the queries that are due to d.work. Virtual routers with the same interface and IP family share a
+// query.
 func (d *Detector) startQueries(v nodeview.View) {
 	var due []Query
 	for name, r := range d.mutableOthers() {
@@ -118,22 +122,22 @@ func (d *Detector) startQueries(v nodeview.View) {
 			continue
 		}
 		router := v.InForce(name)
-		// A cloud ignores ARP, and two nodes have its addresses during a handover.
+		// We don't query VIPs that a cloud moves: the cloud ignores ARP, and both nodes hold them during a handover.
 		if len(router.Addresses) == 0 || router.Move != nil {
 			r.queryAt = time.Time{}
 			continue
 		}
 
-		turn := r.queries % len(router.Addresses) // successive queries ask for the addresses in turn
+		turn := r.queries % len(router.Addresses) // successive queries take the router's VIPs in turn
 		address := router.Addresses[turn].Addr()
 		ifname := router.InterfaceOf(address)
-		n := slices.IndexFunc(due, func(q Query) bool { // find a query that can take this address too
+		n := slices.IndexFunc(due, func(q Query) bool { // find a query that can take this VIP too
 			hasRoom := len(q.routers) < maxQueryAddresses
 			return hasRoom && q.covers(ifname, address)
 		})
 		if n < 0 {
 			if d.queries+len(due) == maxQueries {
-				continue // until another query has ended
+				continue // the router stays due until another query has ended
 			}
 			n = len(due)
 			due = append(due, Query{
@@ -153,7 +157,8 @@ func (d *Detector) startQueries(v nodeview.View) {
 	d.work.Queries = due
 }
 
-// directorsOf returns the addresses of other directors in one family.
+// directorsOf returns up to maxQueryAddresses addresses of other nodes in one IP family, taken from their messages and
+// adverts.
 func directorsOf(v nodeview.View, ipv4 bool) []netip.Addr {
 	all := slicesx.Map(v.AllPeers, func(p peermsg.Peer) netip.Addr { return p.From.Unmap() })
 	all = append(all, v.Masters...)
@@ -163,7 +168,8 @@ func directorsOf(v nodeview.View, ipv4 bool) []netip.Addr {
 	return all[:min(len(all), maxQueryAddresses)]
 }
 
-// Answer records the result of a query.
+// Answer records the result of a query from Work.Queries. Call it exactly once per query, even if the query failed,
+// because only a limited number may run at a time.
 func (d *Detector) Answer(v nodeview.View, a Answer) {
 	d.queries--
 	if a.Err != nil {
@@ -173,7 +179,7 @@ func (d *Detector) Answer(v nodeview.View, a Answer) {
 	// Both maps are keyed by MAC address.
 	directors := make(map[string]netip.Addr)
 	servers := make(map[string]netip.Addr)
-	proxy := "" // the MAC address of a station that answers in the name of others; see Query.Known
+	proxy := "" // the MAC address of a host that answers on behalf of others; see Query.Known
 	for address, mac := range a.Known {
 		switch {
 		case slices.Contains(a.Query.Directors, address):
@@ -205,7 +211,8 @@ func (d *Detector) Answer(v nodeview.View, a Answer) {
 				d.reportBegin(name, r, v.Now)
 			}
 		}
-		// After a stall this node keeps its addresses for a while. It may have missed the new master's announcement.
+		// After a stall, this node keeps its VIPs for a while and may have missed the new master's announcement, so an
+		// answer counts as that announcement.
 		if claimant != "" && v.Roles[name].Reason == vrrp.ReasonStalled {
 			d.changeRole(name, desired.RoleEvent{Announced: v.Now}, v.Now)
 		}
