@@ -9,13 +9,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 )
 
-// Troubles has the states of the parts that are not OK, by name.
+// Troubles holds the state of each virtual router, service and node that isn't OK, by pairverdict.Part.Name.
 type Troubles map[string]api.PairState
 
 func (t Troubles) stateOf(name string) api.PairState { return cmp.Or(t[name], api.PairOK) }
 
-// with returns a copy with the states of some parts. It keeps the others, because a part that is unknown or was removed
-// has not recovered.
+// with returns a copy of t that's updated with the states of the given parts. It keeps the entries for all other parts,
+// because a part that's unknown or was removed hasn't recovered.
 func (t Troubles) with(parts []pairverdict.Part) Troubles {
 	next := make(Troubles)
 	maps.Copy(next, t)
@@ -29,13 +29,16 @@ func (t Troubles) with(parts []pairverdict.Part) Troubles {
 	return next
 }
 
-// partWatch finds the parts of a verdict whose states have not been reported.
+// partWatch tracks which parts of the verdict (virtual routers, services and nodes) have changed state since they were
+// last reported.
 type partWatch struct {
-	reported     Troubles                      // nil while unknown
-	pending      map[string]pairverdict.Period // by name
-	maintenances pairverdict.Maintenances
+	reported     Troubles                      // the last reported states; nil while they're unknown
+	pending      map[string]pairverdict.Period // the changes that haven't been reported yet, by part name
+	maintenances pairverdict.Maintenances      // finds faults that remain after a maintenance has ended
 }
 
+// record compares the parts' current states with the reported ones, and updates w.pending with the differences and when
+// they began. A fault that outlasts a maintenance is pending too, although the part's state is the same.
 func (w *partWatch) record(parts []pairverdict.Part, now time.Time) {
 	if w.maintenances == nil {
 		w.maintenances = make(pairverdict.Maintenances)
@@ -61,7 +64,7 @@ func (w *partWatch) record(parts []pairverdict.Part, now time.Time) {
 	}
 }
 
-// changedAfter reports whether a pending state began after a time.
+// changedAfter reports whether any part has an unreported change that began after t.
 func (w *partWatch) changedAfter(t time.Time) bool {
 	for _, p := range w.pending {
 		if p.Since.After(t) {
@@ -71,7 +74,7 @@ func (w *partWatch) changedAfter(t time.Time) bool {
 	return false
 }
 
-// report records that the states of some parts have been reported.
+// report marks the current states of the given parts as reported, so that they're no longer pending.
 func (w *partWatch) report(parts []pairverdict.Part) {
 	w.reported = w.reported.with(parts)
 	for _, p := range parts {
