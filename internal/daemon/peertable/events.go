@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
-// sharedKinds are the kinds of events that other directors can request. These are the events that can affect clients.
+// sharedKinds are the kinds of journal events that we send to other nodes on request: those that can affect clients.
 var sharedKinds = []journal.Kind{
 	journal.KindStart,
 	journal.KindStop,
@@ -27,7 +27,8 @@ var sharedKinds = []journal.Kind{
 	journal.KindNotify,
 }
 
-// WantEvents asks the other directors for their events since the given time, until it is called with the zero time.
+// WantEvents makes our messages ask the other nodes for their journal events since the given time. Call it with a zero
+// since to stop asking. EventsOfOthers returns the answers.
 func (t *Table) WantEvents(since, now time.Time) {
 	newRequest := t.out.eventsWantedSince.IsZero() && !since.IsZero()
 	if newRequest {
@@ -36,8 +37,9 @@ func (t *Table) WantEvents(since, now time.Time) {
 	t.out.eventsWantedSince = since
 }
 
-// EventsOfOthers returns the events that the other directors have sent. They send the age of each event, so that
-// their clocks do not matter. The result complete is true if all of them have answered since the time asked.
+// EventsOfOthers returns the journal events that the other nodes have sent in response to WantEvents. They send each
+// event's age, so their clocks don't have to agree with ours. complete is true if every live node has answered since
+// the time asked.
 func EventsOfOthers(v nodeview.View, asked time.Time) (all []api.OtherEvents, complete bool) {
 	complete = true
 	for _, p := range v.Alive() {
@@ -50,7 +52,7 @@ func EventsOfOthers(v nodeview.View, asked time.Time) (all []api.OtherEvents, co
 	return all, complete
 }
 
-// eventsOf returns the events of another director, with their times converted to this node's clock.
+// eventsOf returns the journal events in another node's message, with their times converted to this node's clock.
 func eventsOf(p peermsg.Peer) []journal.Event {
 	events := []journal.Event{}
 	for _, e := range p.Events {
@@ -68,20 +70,20 @@ func eventsOf(p peermsg.Peer) []journal.Event {
 	return events
 }
 
-// period returns a value for the fields EventsWantedMS and EventsCoveredMS of a message. It is never zero, which would
-// mean that the field is not set.
+// period returns the milliseconds from since to now, for a message's EventsWantedMS or EventsCoveredMS. The result is
+// capped, and it's never zero, because that would mean the field isn't set.
 func period(since, now time.Time) int64 {
 	milliseconds := max(now.Sub(since).Milliseconds(), 1)
 	return min(milliseconds, peermsg.MaxEventsWantedMS)
 }
 
-// addEvents adds the events that other directors have requested to a message. It also adds this node's own request for
-// events.
+// addEvents adds to m the journal events that other nodes have asked for, and this node's own request for theirs, if
+// any.
 func (t *Table) addEvents(m *peermsg.Message, v nodeview.View, own *Own, now time.Time) {
 	if since := t.out.eventsWantedSince; !since.IsZero() {
 		m.EventsWantedMS = period(since, now)
 	}
-	var since time.Time // the earliest time that a director has requested
+	var since time.Time // how far back any node has asked us to go
 	for _, p := range v.Alive() {
 		if p.EventsWantedMS > 0 {
 			wanted := time.Duration(p.EventsWantedMS) * time.Millisecond

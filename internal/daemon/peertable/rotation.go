@@ -16,10 +16,12 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Keys returns the keys that sign adverts; the first one signs. The list is empty if adverts are not signed.
+// Keys returns the keys that the speaker should accept on adverts. It signs with the first one. The list is empty if
+// adverts aren't signed.
 func (t *Table) Keys() []vrrp.HMACKey { return t.keys.used }
 
-// SavedKeys returns the keys in use, in the form that may be saved. If credential is set, that form has no secret.
+// SavedKeys returns the advert keys in use, in the form to write to the state file. Set credential if the keys come
+// from a systemd credential, and the result will contain no secret.
 func (t *Table) SavedKeys(credential bool) SavedKeys {
 	if credential && len(t.keys.used) > 0 {
 		return SavedKeys{SigningKeyProof: proofOf(t.keys.used[0], "")}
@@ -27,8 +29,9 @@ func (t *Table) SavedKeys(credential bool) SavedKeys {
 	return SavedKeys{Used: t.keys.used}
 }
 
-// ResumeKeys finds the keys of a director that starts. The key file may have changed since the last run; err is why
-// it could not be read.
+// ResumeKeys sets the advert keys when the director starts, continuing any key replacement that was under way. saved is
+// the previous process's SavedKeys, and file holds the keys in the key file, which may have changed since. If err says
+// that the key file couldn't be read, the saved keys stay in use.
 func (t *Table) ResumeKeys(saved SavedKeys, file []vrrp.HMACKey, err error, now time.Time) {
 	k := &t.keys
 	k.used = saved.Used
@@ -45,12 +48,13 @@ func (t *Table) ResumeKeys(saved SavedKeys, file []vrrp.HMACKey, err error, now 
 		t.log.Warn("the previous pair key is gone: the other nodes need the new one now")
 	}
 	k.read(file, now)
-	// No other director has been heard yet.
+	// We haven't heard from any other node yet, so assume that they still need the previous key.
 	const ready, behind = false, true
 	k.renew(ready, behind, now)
 }
 
-// ReadKeys records the keys of the key file. If err says why it could not be read, the keys stay.
+// ReadKeys records the keys that were just read from the key file, and starts switching to them if they're new. If err
+// says that the key file couldn't be read, the previous keys stay and KeyProblem reports the error.
 func (t *Table) ReadKeys(file []vrrp.HMACKey, err error, now time.Time) {
 	t.keys.readErr = err
 	if err == nil {
@@ -61,15 +65,16 @@ func (t *Table) ReadKeys(file []vrrp.HMACKey, err error, now time.Time) {
 	}
 }
 
-// FreezeKeys ends the replacement of keys, because the node stops and its speaker gets no new ones.
+// FreezeKeys stops any further change to the keys in use. Call it when the node is stopping, because the speaker won't
+// be given new keys after that.
 func (t *Table) FreezeKeys() { t.frozen = true }
 
-// AwaitsNewKey reports whether adverts are still signed with a key that the file has replaced. The table then needs
-// HearAdverts.
+// AwaitsNewKey reports whether we still sign adverts with a key that has been replaced in the key file. While it's
+// true, keep calling HearAdverts, because an advert may show that the other node has the new key.
 func (t *Table) AwaitsNewKey() bool { return !t.keys.signsNew() }
 
-// renewKeys replaces the keys in use with the keys of the file, as far as the other directors are ready. It reports
-// whether the keys have changed.
+// renewKeys switches from the keys in use to those in the key file, as far as the other nodes are ready for that. It
+// reports whether the keys in use changed.
 func (t *Table) renewKeys(now time.Time) bool {
 	k := &t.keys
 	if t.frozen || reflect.DeepEqual(k.used, k.file) {
@@ -83,8 +88,8 @@ func (t *Table) renewKeys(now time.Time) bool {
 	return changed
 }
 
-// otherNodes returns the names of the other directors, and the messages of all senders. If the configuration names no
-// nodes, it returns the names of the directors that were heard.
+// otherNodes returns the names of the nodes that a key replacement has to wait for, and every sender's last message,
+// including ignored ones. The names come from the config or, if that names no nodes, from the messages.
 func (t *Table) otherNodes(now time.Time) (names []string, peers []peermsg.Peer) {
 	peers = slices.Concat(t.inbox.Peers(now), t.unproven.Peers(now))
 	names = t.index.Nodes
@@ -97,8 +102,9 @@ func (t *Table) otherNodes(now time.Time) (names []string, peers []peermsg.Peer)
 	return names, peers
 }
 
-// keyHolders returns the directors whose keys matter. If no trusted director is alive, it includes senders whose
-// messages are ignored, because the other director might have a different key.
+// keyHolders returns the last messages of the nodes whose keys we compare with ours. Normally those are the trusted
+// nodes. If none of them is alive, it adds senders whose messages we ignore, because the other node might have a
+// different key.
 func (t *Table) keyHolders(now time.Time) []peermsg.Peer {
 	_, trusted := t.Peers(now)
 	isAlive := func(p peermsg.Peer) bool { return !p.Silent(now) }
@@ -109,7 +115,8 @@ func (t *Table) keyHolders(now time.Time) []peermsg.Peer {
 	return append(trusted, ignored...)
 }
 
-// OtherKey returns a director that lacks the first key of the file, and the remedy.
+// OtherKey returns the name of a live node that signs adverts but doesn't have our key file's first key, and what the
+// operator should do about that. Both are empty if there's no such node.
 func (t *Table) OtherKey(now time.Time) (name, remedy string) {
 	k := &t.keys
 	if len(k.file) == 0 {
@@ -126,7 +133,7 @@ func (t *Table) OtherKey(now time.Time) (name, remedy string) {
 		switch {
 		case !k.signsNew():
 			return p.Node, "copy pair.key to " + p.Node
-		case k.acceptsKeyOf(p): // it has our key, and is replacing it
+		case k.acceptsKeyOf(p): // the other node still signs with our key, but has a newer one
 			return p.Node, "copy pair.key from " + p.Node + " to this node"
 		default: // nothing shows that the sender belongs to the pair
 			return p.Node, fmt.Sprintf("if %s is %s, give both nodes the same pair.key; otherwise stop haldir there",
@@ -136,8 +143,8 @@ func (t *Table) OtherKey(now time.Time) (name, remedy string) {
 	return "", ""
 }
 
-// KeyProblem returns what an operator has to do about the keys that sign adverts. The error unsaved is why the result
-// of SavedKeys is not saved.
+// KeyProblem describes what the operator needs to fix about the keys that sign adverts, or returns "" if all is well.
+// unsaved is the error from writing SavedKeys to the state file, if that failed.
 func (t *Table) KeyProblem(unsaved error, now time.Time) string {
 	k := &t.keys
 	switch {
