@@ -14,20 +14,22 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// loggedOffer is the last state of an [[anycast]] block in the log.
+// loggedOffer is an [[anycast]] block's last known state. It includes the block's config, so that we can still log the
+// withdrawal of its VIPs after a reload has removed it.
 type loggedOffer struct {
 	nodeview.Offer
 	block config.Anycast
 }
 
-// aboutAnycast returns a line about an [[anycast]] block.
+// aboutAnycast returns a log line about an [[anycast]] block and its VIPs.
 func aboutAnycast(block config.Anycast, level slog.Level, message string, about trackerAttrs) line {
 	s := newSentence(level, message,
 		attr{"anycast", block.Name}, attr{"tracker", about.tracker}, attr{"cause", about.cause})
 	return line{sentence: s, addresses: slicesx.Map(block.Addresses, netip.Addr.String)}
 }
 
-// anycastTrackerLines reports the trackers of [[anycast]] blocks that differ from their logged states.
+// anycastTrackerLines returns log lines for the trackers of [[anycast]] blocks whose status differs from before, and
+// stores their new status in logger.factors.
 func (logger *Logger) anycastTrackerLines(
 	c *config.Config, states *desired.TrackerStates, before map[factorKey]factor,
 ) (lines []line) {
@@ -50,8 +52,8 @@ func (logger *Logger) anycastTrackerLines(
 	return lines
 }
 
-// offerLines reports the [[anycast]] blocks that this node has offered or withdrawn. A failure of one node is a
-// warning and no error, because other nodes may serve.
+// offerLines returns log lines for the [[anycast]] blocks whose VIPs this node has just offered to the network's
+// routers or withdrawn. A failure is only a warning, not an error, because other nodes may still be serving the VIPs.
 func (logger *Logger) offerLines(v nodeview.View) (lines []line) {
 	for _, block := range v.Config.Anycast {
 		now := v.Offers[block.Name]

@@ -16,7 +16,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Check records that a health check has a new status. It ignores the checks of trackers; see Trackers.
+// Check records a real server's new health check status for Advance to log. It ignores checks that belong to trackers,
+// because Trackers covers those.
 func (logger *Logger) Check(p *desired.Probes, v healthcheck.Verdict) {
 	level := slog.LevelInfo
 	message := "health of a real server is unknown"
@@ -47,10 +48,10 @@ func (logger *Logger) Check(p *desired.Probes, v healthcheck.Verdict) {
 	})
 }
 
-// result describes the last result of a check.
+// result describes a health check's last result, for use as the cause in a log line.
 func result(v healthcheck.Verdict) string { return phrase.Join(string(v.Reason), v.Detail) }
 
-// checkLines takes the recorded lines about health checks, and adds the addresses of their services.
+// checkLines empties the queue of log lines about health checks, and returns them with their services' addresses added.
 func (logger *Logger) checkLines(v nodeview.View) []line {
 	lines := logger.checks
 	logger.checks = nil
@@ -71,8 +72,9 @@ func (logger *Logger) checkLines(v nodeview.View) []line {
 	return lines
 }
 
-// ExcuseTakenOut lowers the level of the recorded checks of servers that are drained or disabled. Their restart is
-// planned work. If a server returns while it still fails, its warning follows then.
+// ExcuseTakenOut downgrades the queued health check warnings about drained or disabled real servers to information,
+// because restarting such a server is planned work. If a server is put back while it's still failing, its warning is
+// logged then.
 func (logger *Logger) ExcuseTakenOut(c *config.Config, p *desired.Probes, overrides desired.Overrides) {
 	mayExcuse := len(logger.checks) > 0 && len(overrides) > 0
 	if !mayExcuse && len(logger.excused) == 0 {
@@ -97,7 +99,7 @@ func (logger *Logger) ExcuseTakenOut(c *config.Config, p *desired.Probes, overri
 	logger.excused = excused
 }
 
-// poolMessages has the message for each state of a pool that is a failure.
+// poolMessages holds the log message for each pool state that's a failure.
 var poolMessages = map[api.PoolState]string{
 	api.PoolBelow:     "too few real servers are up",
 	api.PoolSorry:     "too few real servers are up; using the sorry server",
@@ -105,7 +107,7 @@ var poolMessages = map[api.PoolState]string{
 	api.PoolUnreached: "no real server answers at the virtual address",
 }
 
-// Pool records that the pool of a listener has a new state.
+// Pool records, for Advance to log, that a service's pool of real servers at one listen address has a new state.
 func (logger *Logger) Pool(s *config.Service, listen netip.AddrPort, now desired.Pool) {
 	if now.State == api.PoolUndecided || now.State == "" {
 		return
@@ -128,27 +130,29 @@ func (logger *Logger) Pool(s *config.Service, listen netip.AddrPort, now desired
 	})
 }
 
-// factorKey identifies a tracker of a router. A key with an empty tracker stands for a fault of the host.
+// factorKey identifies one tracker of a virtual router or [[anycast]] block. If tracker is empty, the key stands for a
+// fault on this host that keeps it from serving the router.
 type factorKey struct{ router, tracker string }
 
-// factor is the logged state of a tracker.
+// factor is a tracker's last known state, which we keep in order to log only changes.
 type factor struct {
 	status  track.Status
 	follows bool // the tracker reports that this node is not the leader
 	number  int  // the number that the tracker has read from its file
 }
 
-// trackerAttrs holds the values of the attributes "tracker" and "cause" of a line. Either may be empty.
+// trackerAttrs holds the values of a log line's "tracker" and "cause" attributes. Either may be empty.
 type trackerAttrs struct{ tracker, cause string }
 
-// Trackers records the states from which the present priorities were derived. The map hostFaults describes, for each
-// router that this host cannot serve, what the host is missing.
+// Trackers records the tracker states that the current priorities were derived from, so that Advance can log what has
+// changed. hostFaults says what this host is missing, for each virtual router that it can't serve.
 func (logger *Logger) Trackers(states desired.TrackerStates, hostFaults map[string]string) {
 	logger.states = &states
 	logger.hostFaults = hostFaults
 }
 
-// trackerLines reports the trackers that have changed, and renews the failures.
+// trackerLines returns log lines for the trackers and host faults that have changed, and rebuilds logger.failures. It
+// does nothing unless Trackers has been called since the last time.
 func (logger *Logger) trackerLines(v nodeview.View) (lines []line) {
 	if logger.states == nil {
 		return nil
@@ -214,7 +218,7 @@ func (logger *Logger) trackerLines(v nodeview.View) (lines []line) {
 	return append(lines, logger.anycastTrackerLines(v.Config, states, before)...)
 }
 
-// downCause returns why a tracker is down.
+// downCause returns why a tracker is down, for use in a log line.
 func downCause(t config.Tracker, states *desired.TrackerStates) string {
 	switch t.Kind {
 	case config.TrackInterface:
@@ -225,7 +229,8 @@ func downCause(t config.Tracker, states *desired.TrackerStates) string {
 	return result(states.Health[t.Target()])
 }
 
-// effect describes a priority.
+// effect describes what the trackers mean for this node's place in the election, such as "priority 90" or "cannot be
+// master".
 func effect(p track.EffectivePriority) string {
 	switch {
 	case p.Waiting:

@@ -1,12 +1,15 @@
-// Package alertlog writes the lines of the log that operators alert on: changes of roles, anycast offers, trackers,
-// real servers, pools and the verdict. It decides their level and finds their cause, which often needs more than the
-// change itself: a master resigns in the same way for a planned stop and for a failed tracker.
+// Package alertlog writes the log lines that operators alert on: changes to roles, anycast offers, trackers, real
+// servers, pools and the pair's verdict. It picks each line's level and works out the cause, which often takes more
+// than the change itself. For example, a master resigns in the same way for a planned stop as for a failed tracker, so
+// the new master has to wait for its status message to tell the two apart.
 //
-// A failure is a warning, an outage is an error, and a planned step is information. Each line names the virtual
-// address and the node.
+// A failure is logged as a warning, an outage as an error, and a planned step as information. Each line names the VIP
+// and the node. Lines that differ only in their virtual router or service are merged, since one cause can affect a
+// thousand of them. The package also counts unplanned moves, so that the status can report flapping.
 //
-// The Logger is a state machine: it has no goroutine, clock or file. Its methods only record changes, and Advance
-// writes the lines, so that the log does not delay a takeover.
+// The Logger is a state machine: it has no goroutine, clock or file. The director calls Transition, Check, Pool and
+// Trackers as things happen. Those only record the change, and Advance writes the lines later, so that logging doesn't
+// delay a takeover. Verdicts are written immediately.
 package alertlog
 
 import (
@@ -25,42 +28,47 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// maxNames is how many addresses or routers a line lists.
+// maxNames is how many VIPs, virtual routers or services a log line lists before it just counts the rest.
 const maxNames = 8
 
-// Logger holds the changes that are not logged yet, and what is needed to explain later ones.
+// Logger writes the log lines that operators alert on. It holds the changes that haven't been logged yet, and the
+// earlier state that it needs to explain them.
 type Logger struct {
 	log *slog.Logger
 
-	// transitions, checks and pools hold the changes that wait for Advance. The lines in checks do not have the
-	// addresses of their services yet.
+	// transitions, checks and pools hold the changes that are waiting for Advance to log them. The lines in checks
+	// don't include their services' addresses yet.
 	transitions []transition
 	checks      []line
 	pools       []line
-	// excused holds the warnings about servers that an operator has taken out, for as long as they fail.
+	// excused holds the warnings that we've withheld about real servers that fail while they're drained or disabled.
+	// They're logged if the server is put back while it's still failing.
 	excused []line
-	// states and hostFaults hold the arguments of the last call of Trackers. Advance logs what has changed in them, and
-	// sets states to nil.
+	// states and hostFaults hold the arguments of the last call of Trackers. Advance logs what has changed in them and
+	// then sets states to nil.
 	states     *desired.TrackerStates
 	hostFaults map[string]string
 
-	// leaving maps each router that is in a handover to the reason why it resigned.
+	// leaving holds, for each virtual router that's in the middle of a handover, the reason why it resigned.
 	leaving map[string]vrrp.Reason
-	// failures maps a router to a text that lists its failed trackers and the fault of the host, if it has any.
+	// failures describes, for each virtual router, its failed trackers and any fault on this host. It's used to explain
+	// why the router gave up its role.
 	failures map[string]string
-	// moves counts the unplanned moves of each router.
+	// moves counts the unplanned moves of each virtual router.
 	moves map[string]Moves
 
-	// factors, offers and verdict hold the states that Logger has seen last, so that it logs only changes.
+	// factors, offers and verdict hold the last known states of the trackers, the anycast blocks and the pair, so that
+	// we only log changes.
 	factors map[factorKey]factor
 	offers  map[string]loggedOffer // by the name of the [[anycast]] block
 	verdict loggedVerdict
 
-	// due is the earliest time at which a transition stops waiting for its cause. It is zero if none waits.
+	// due is the earliest time at which we stop waiting for a takeover's cause and log it anyway. It's zero if no
+	// takeover is waiting.
 	due time.Time
 }
 
-// New returns a Logger without changes.
+// New returns a Logger that writes to log.
 func New(log *slog.Logger) *Logger {
 	return &Logger{
 		log:     log,
@@ -70,49 +78,51 @@ func New(log *slog.Logger) *Logger {
 	}
 }
 
-// Next returns when Advance has to be called even if nothing changes. Zero means never.
+// Next returns when Advance has to be called even if nothing else happens, or the zero time if there's no such
+// deadline.
 func (logger *Logger) Next() time.Time { return logger.due }
 
-// Advance logs the recorded changes, causes before their effects. A takeover may wait for a message of the previous
-// master. It returns an event for each move that a failure has caused.
+// Advance logs the recorded changes, with causes before their effects. It may hold back a takeover until the previous
+// master's message explains it (see Next). It returns a journal event for each move that was caused by a failure.
 func (logger *Logger) Advance(v nodeview.View) []journal.Event {
 	pools := logger.pools
 	logger.pools = nil
 	checks := logger.checkLines(v)
-	trackers := logger.trackerLines(v) // renews the failures, which explain the transitions
+	trackers := logger.trackerLines(v) // must come first: it updates logger.failures, which explains transitions
 	transitions := logger.transitionLines(v)
 	offers := logger.offerLines(v)
 	logger.write(v, slices.Concat(checks, pools, trackers, transitions, offers))
 	return takeoverEvents(transitions)
 }
 
-// sentence is what a line reports, apart from the routers that it concerns.
+// sentence is the content of a log line, without the virtual routers or services that it's about. It's comparable, so
+// that join can merge lines that say the same thing.
 type sentence struct {
 	level         slog.Level
 	message       string
 	attrs         [4]attr
-	failure       string // the cause of an unplanned move, if the sentence reports one
-	missedAdverts bool   // see Moves
+	failure       string // if the line reports an unplanned move, the failure that caused it
+	missedAdverts bool   // see Moves.MissedAdverts
 }
 
-// attr is an attribute of a line. It is left out if its value is empty.
+// attr is a log attribute. It's left out of the line if its value is empty.
 type attr struct{ key, value string }
 
-// newSentence returns a sentence with at most four attributes.
+// newSentence returns the content of a log line. Only the first four attributes are kept.
 func newSentence(level slog.Level, message string, attrs ...attr) sentence {
 	s := sentence{level: level, message: message}
 	copy(s.attrs[:], attrs)
 	return s
 }
 
-// line is a sentence about virtual routers or services.
+// line is a complete log line: what it says, and the virtual routers, services and VIPs that it's about.
 type line struct {
 	sentence
 	routers, services, addresses []string
 	check                        string // the ID of the health check that the line is about, if any
 }
 
-// about returns a sentence as a line about a virtual router.
+// about returns a log line that says s about the given virtual router and its VIPs.
 func (s sentence) about(v nodeview.View, router string) line {
 	vips := v.InForce(router).VIPs()
 	return line{
@@ -122,7 +132,8 @@ func (s sentence) about(v nodeview.View, router string) line {
 	}
 }
 
-// join makes one line of those with the same sentence, because a thousand routers may change for one cause.
+// join merges the log lines that say the same thing about different virtual routers or services, because one cause may
+// affect a thousand of them.
 func join(lines []line) (joined []line) {
 	places := make(map[sentence]int) // the index of each sentence in joined
 	for _, l := range lines {
@@ -140,7 +151,7 @@ func join(lines []line) (joined []line) {
 	return joined
 }
 
-// write joins lines, and logs them.
+// write merges the lines that say the same thing and writes them to the log, adding this node's name.
 func (logger *Logger) write(v nodeview.View, lines []line) {
 	for _, l := range join(lines) {
 		var attrs []slog.Attr
@@ -159,7 +170,8 @@ func (logger *Logger) write(v nodeview.View, lines []line) {
 	}
 }
 
-// list joins the first names without duplicates, and counts the others.
+// list returns up to maxNames distinct names, sorted and separated by commas, followed by a count of the rest. It
+// modifies names.
 func list(names []string) string {
 	slices.Sort(names)
 	names = slices.Compact(names)

@@ -12,22 +12,22 @@ import (
 )
 
 const (
-	// FlappingMoves is how many unplanned moves within FlappingPeriod count as flapping.
+	// A virtual router is flapping if it has had FlappingMoves unplanned moves within FlappingPeriod.
 	FlappingMoves  = 3
 	FlappingPeriod = 10 * time.Minute
 )
 
-// Moves counts how often a failure has made this node take over a router, or give it up.
+// Moves counts a virtual router's unplanned moves: how often a failure has made this node take it over or give it up.
 type Moves struct {
 	Count uint64
-	Cause string // of the last move
-	// MissedAdverts is set if the last move happened because the adverts of the master did not arrive in time.
+	Cause string // the failure that caused the last move
+	// MissedAdverts is true if the last move happened because the master's adverts didn't arrive in time.
 	MissedAdverts bool
 
-	latest [FlappingMoves]time.Time // the newest first; zero where there were fewer moves
+	latest [FlappingMoves]time.Time // the times of the last moves, newest first; padded with zeros
 }
 
-// After returns the moves with one more.
+// After returns a copy of m that includes one more unplanned move, which happened at now.
 func (m Moves) After(cause string, missedAdverts bool, now time.Time) Moves {
 	next := Moves{Count: m.Count + 1, Cause: cause, MissedAdverts: missedAdverts}
 	next.latest[0] = now
@@ -35,16 +35,16 @@ func (m Moves) After(cause string, missedAdverts bool, now time.Time) Moves {
 	return next
 }
 
-// Flapping reports whether there were FlappingMoves within the last FlappingPeriod.
+// Flapping reports whether there have been at least FlappingMoves unplanned moves within the last FlappingPeriod.
 func (m Moves) Flapping(now time.Time) bool {
 	oldest := m.latest[FlappingMoves-1]
 	return now.Before(oldest.Add(FlappingPeriod))
 }
 
-// Moves returns the unplanned moves of each router since the logger was made.
+// Moves returns each virtual router's unplanned moves since this director process started, by router name.
 func (logger *Logger) Moves() map[string]Moves { return maps.Clone(logger.moves) }
 
-// MovedSince reports whether a failure has moved a router after a time.
+// MovedSince reports whether a failure has moved any virtual router to or from this node after t.
 func (logger *Logger) MovedSince(t time.Time) bool {
 	for _, m := range logger.moves {
 		if m.latest[0].After(t) {
@@ -54,7 +54,8 @@ func (logger *Logger) MovedSince(t time.Time) bool {
 	return false
 }
 
-// unplannedMove returns the warning about a move that a failure has caused.
+// unplannedMove returns the warning for a move that was caused by a failure. otherNode is the "from" or "to" attribute.
+// It becomes the line's first attribute, which is where takeoverEvents looks for it.
 func unplannedMove(message string, otherNode attr, reason vrrp.Reason, cause string) sentence {
 	s := newSentence(slog.LevelWarn, message, otherNode, attr{"cause", cause})
 	s.failure = cause
@@ -62,7 +63,8 @@ func unplannedMove(message string, otherNode attr, reason vrrp.Reason, cause str
 	return s
 }
 
-// takeoverEvents returns the unplanned moves among some lines as events.
+// takeoverEvents returns a journal event for each unplanned move in the given log lines. Virtual routers that moved in
+// the same way share an event.
 func takeoverEvents(lines []line) (events []journal.Event) {
 	for _, l := range join(lines) {
 		if l.failure == "" {
@@ -79,8 +81,9 @@ func takeoverEvents(lines []line) (events []journal.Event) {
 	return events
 }
 
-// Failures returns, by router, the failure behind each takeover that is not logged yet. Unlike the log, it does not
-// wait for a message of the previous master, so it may miss one.
+// Failures returns the failure behind each takeover that hasn't been logged yet, by virtual router, for the hooks to
+// report. The text is empty if no failure is known. Unlike the log, it doesn't wait for the previous master's message,
+// so it may miss a failure.
 func (logger *Logger) Failures(v nodeview.View) map[string]string {
 	pv := peerView{View: v}
 	failures := make(map[string]string)

@@ -14,28 +14,29 @@ import (
 )
 
 const (
-	// gracePeriod is how long a planned step excuses a bad verdict. Such verdicts are normal while an operator starts,
-	// reboots or reloads one node after the other.
+	// gracePeriod is how long a bad verdict is only logged as information if a planned step explains it. Such verdicts
+	// are normal while an operator starts, reboots or reloads one node after the other.
 	gracePeriod = 5 * time.Minute
-	// settleTime is how long a verdict must outlast its excuse before it is logged again. A node that returns needs a
-	// moment.
+	// settleTime is how long a bad verdict must persist, once no planned step explains it any more, before we log it
+	// again as a warning or error. A node that's coming back needs a moment.
 	settleTime = 10 * time.Second
 )
 
-// loggedVerdict is the last verdict in the log.
+// loggedVerdict is the last verdict that we logged, and when we logged it.
 type loggedVerdict struct {
 	state api.PairState
 	since time.Time
-	// warningDeferred is true if the verdict was logged only as information, because a planned step excused it.
-	// lastExcused is when that excuse last applied.
+	// warningDeferred is true if the verdict was only logged as information because a planned step explained it.
+	// lastExcused is the last time that this explanation still applied.
 	warningDeferred bool
 	lastExcused     time.Time
 }
 
-// NewVerdict logs a lasting change. A worse verdict is a warning or an error, unless it has an excuse.
+// NewVerdict logs a change in the pair's verdict that has lasted long enough to report. An outage is logged as an error
+// and any other change for the worse as a warning, unless a planned step explains it.
 func (logger *Logger) NewVerdict(v nodeview.View, f eligibility.Facts, c pairverdict.Change) {
 	last := &logger.verdict
-	// A verdict that has only improved is no news to those who were warned.
+	// If the verdict has only improved, the operator has already been warned and needs no second warning.
 	isNews := last.state == "" || api.Worse(c.State, last.state) || last.warningDeferred
 	alarming := c.State != api.PairOK && isNews
 	*last = loggedVerdict{state: c.State, since: v.Now}
@@ -49,7 +50,8 @@ func (logger *Logger) NewVerdict(v nodeview.View, f eligibility.Facts, c pairver
 	logger.writeVerdict(v, f, level, c)
 }
 
-// Verdict must be called with each other verdict that is computed. It logs one again that has outlasted its excuse.
+// Verdict must be called with every computed verdict that isn't a lasting change. If NewVerdict held back a warning or
+// error because of a planned step, Verdict logs it once that step no longer explains the state.
 func (logger *Logger) Verdict(v nodeview.View, f eligibility.Facts, present pairverdict.Verdict) {
 	last := &logger.verdict
 	owesWarning := last.warningDeferred && present.State == last.state
@@ -63,6 +65,7 @@ func (logger *Logger) Verdict(v nodeview.View, f eligibility.Facts, present pair
 	}
 }
 
+// writeVerdict logs a verdict at the given level, naming the virtual routers and VIPs that it's about.
 func (logger *Logger) writeVerdict(v nodeview.View, f eligibility.Facts, level slog.Level, c pairverdict.Change) {
 	s := newSentence(level, "verdict",
 		attr{"state", c.State}, attr{"text", c.Text}, attr{"remedy", c.Remedy}, attr{"before", c.Before()})
@@ -74,9 +77,10 @@ func (logger *Logger) writeVerdict(v nodeview.View, f eligibility.Facts, level s
 	logger.write(v, []line{l})
 }
 
-// outage reports whether clients may fail in a state.
+// outage reports whether clients may be failing while the pair is in state s.
 func outage(s api.PairState) bool { return api.Worse(s, api.PairNotRedundant) }
 
+// levelOf returns the log level for a bad verdict that no planned step explains.
 func levelOf(s api.PairState) slog.Level {
 	if outage(s) {
 		return slog.LevelError
@@ -84,7 +88,8 @@ func levelOf(s api.PairState) slog.Level {
 	return slog.LevelWarn
 }
 
-// excused reports whether a verdict of the given age is what a planned step leads to.
+// excused reports whether a planned step, such as a start, reboot, reload or maintenance, explains a bad verdict that
+// has lasted for age. A maintenance does so for as long as it lasts, and the others for up to gracePeriod.
 func excused(f eligibility.Facts, present pairverdict.Verdict, age time.Duration) bool {
 	young := age < gracePeriod
 	switch present.State {
@@ -107,7 +112,7 @@ func excused(f eligibility.Facts, present pairverdict.Verdict, age time.Duration
 	return false
 }
 
-// anyNodeStarts reports whether a node stays out of an election because it is still starting.
+// anyNodeStarts reports whether any node is staying out of an election because it's still starting.
 func anyNodeStarts(f eligibility.Facts) bool {
 	for _, r := range f.Routers {
 		for _, member := range r.Members {
@@ -119,10 +124,12 @@ func anyNodeStarts(f eligibility.Facts) bool {
 	return false
 }
 
-// concerned returns the routers that a verdict is about.
+// concerned returns the virtual routers to name in the log line for a verdict: those that would have the given state if
+// judged on their own, and those with a service that isn't served.
 func concerned(v nodeview.View, f eligibility.Facts, state api.PairState) []eligibility.Router {
 	unserved := make(map[string]bool) // by router
-	// Judge each router by itself, and without the unserved services, which would change every verdict.
+	// Judge each virtual router on its own. Leave out the unserved services, because they'd affect every router's
+	// verdict.
 	alone := f
 	alone.Nodes = slices.Clone(f.Nodes)
 	for i, n := range f.Nodes {
