@@ -19,35 +19,37 @@ import (
 )
 
 const (
-	// The first and the longest pause between attempts to deliver a state.
+	// The delay before retrying a failed delivery starts at firstPause and doubles up to maxPause.
 	firstPause = time.Second
 	maxPause   = time.Minute
-	// killTimeout is how long Close waits for killed programs to end.
+	// killTimeout is how long Close waits for the programs that it has killed to exit.
 	killTimeout = time.Second
-	// maxServiceHooks is how many hooks of services run at the same time. There may be thousands of real servers. Hooks
-	// of virtual routers do not wait for the hooks of services.
+	// maxServiceHooks limits how many hooks for services and real servers run at the same time, since there may be
+	// thousands of real servers. Other hooks, such as those of virtual routers, never wait for these.
 	maxServiceHooks = 16
 )
 
-// Options is what a Notifier needs.
+// Options configures a Notifier.
 type Options struct {
-	// Path is the file with the delivered states. With it, a director process that starts after a
-	// crash neither repeats nor loses notifications.
+	// Path is the state file that records each subject's last delivered state. With it, a director process that starts
+	// after a crash neither repeats nor loses notifications.
 	Path string
-	// Run runs a program: script.RunSafe, except in tests.
+	// Run runs a hook's program. Outside tests, it's script.RunSafe.
 	Run func(context.Context, script.Command) (script.Result, error)
-	// Post sends JSON to a URL: Post of this package, except in tests.
+	// Post sends JSON to a hook's URL. Outside tests, it's this package's Post.
 	Post func(ctx context.Context, url string, body []byte) error
-	// Done is called when an event was delivered, and when the first attempt has failed. It must not
-	// block, and may be nil.
+	// Done is called when an event's delivery is finished, and also if its first attempt fails. It must not block, and
+	// may be nil.
 	Done func(Event, Report)
 	Log  *slog.Logger
 }
 
-// Notifier runs hooks. It is safe for concurrent use.
+// Notifier runs hooks in the background, one event at a time for each subject, and retries failed deliveries. It's safe
+// for concurrent use.
 type Notifier struct {
 	Options
-	// Lost is the reason why the file of delivered states could not be read, or nil.
+	// Lost is the error from reading the state file at Options.Path, or nil. If it's set, hooks may run again for
+	// states that were already delivered.
 	Lost   error
 	base   context.Context // the parent context of all hooks; Close cancels it
 	cancel context.CancelFunc
@@ -56,27 +58,28 @@ type Notifier struct {
 	mu     sync.Mutex
 	closed bool               // guarded by mu
 	hooks  map[Subject]Hooks  // guarded by mu
-	queues map[Subject]*queue // guarded by mu, with their fields
-	// delivered maps each Subject.String to the state that was delivered last. That state is empty while the subject's
-	// hooks run, because a crash would leave the result unknown. Guarded by mu.
+	queues map[Subject]*queue // guarded by mu, as are each queue's fields
+	// delivered holds each subject's last delivered state, by Subject.String. The state is empty while the subject's
+	// hooks are running, because after a crash we couldn't tell whether they had finished. Guarded by mu.
 	delivered map[string]State
-	// mustRun lists the hooks that must run even though the state was delivered. Guarded by mu.
+	// mustRun lists the hooks that must run for a subject's next event even if its state was already delivered: new
+	// hooks, and those that Event.Again repeats. Guarded by mu.
 	mustRun map[Subject][]Hook
 	changes uint64 // how many times delivered has changed; guarded by mu
-	// running counts the running programs without a timeout. Guarded by mu.
+	// running counts, for each subject, the running programs that have no timeout. Guarded by mu.
 	running map[Subject]int
 
-	saving sync.Mutex // held while delivered is written to the disk
-	saved  uint64     // the number of changes on disk; guarded by saving
+	saving sync.Mutex // held while delivered is being written to disk
+	saved  uint64     // the value of changes at the last save; guarded by saving
 
-	serviceHooks *semaphore.Weighted // counts the running hooks of services
+	serviceHooks *semaphore.Weighted // enforces maxServiceHooks
 }
 
-// queue holds the latest undelivered event of a subject.
+// queue holds a subject's newest undelivered event, and the result of its last delivery.
 type queue struct {
-	pending *task         // nil if no event waits
-	busy    bool          // a goroutine serves it
-	wake    chan struct{} // ends the pause before a retry; it has capacity 1
+	pending *task         // nil if no event is waiting
+	busy    bool          // a goroutine is running serve for this queue
+	wake    chan struct{} // cuts short the delay before a retry; has capacity 1
 	report  *Report       // the result of the last delivery, or nil
 	last    *task         // the task that report is about
 }
@@ -86,16 +89,17 @@ func (q *queue) dropReport() {
 	q.last = nil
 }
 
-// task is an event with the state of its delivery.
+// task is an event together with its hooks and the progress of its delivery.
 type task struct {
 	Event
 	hooks []Hook
 	ready func(context.Context) // blocks until the hooks may run; may be nil
-	done  map[string]bool       // programs and URLs that need no further attempt
+	done  map[string]bool       // true for each program (see Hook.program) and URL that needs no retry
 	tried bool                  // the first attempt is over
 }
 
-// New returns a Notifier without hooks. It reads which states were delivered before.
+// New returns a Notifier that has no hooks until you call Set. It loads the previously delivered states from o.Path,
+// and sets Lost if that fails.
 func New(o Options) *Notifier {
 	n := &Notifier{
 		Options:      o,
@@ -113,9 +117,10 @@ func New(o Options) *Notifier {
 	return n
 }
 
-// Set replaces the hooks. The next call of Enqueue runs a new hook even if the state was already delivered to the other
-// hooks. In the first call of Set no hook counts as new, because the hooks of an earlier process are unknown.
-// Set also forgets the alarms that were abandoned.
+// Set replaces all hooks. A newly added hook runs on its subject's next event, even if the other hooks have already
+// been told that state. No hook counts as new in the first call, because we don't know which hooks the previous process
+// had. Set also clears the reports about hooks that were removed, and about failed alarms (see Subject.IsAlarm) that
+// won't be retried.
 func (n *Notifier) Set(hooks map[Subject]Hooks) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -144,7 +149,7 @@ func (n *Notifier) Set(hooks map[Subject]Hooks) {
 	}
 }
 
-// configured returns the hooks of an event that are still configured.
+// configured returns those of a task's hooks that are still in the config. The caller must hold n.mu.
 func (n *Notifier) configured(t *task) []Hook {
 	current := n.hooks[t.Subject][t.State]
 	return slicesx.Filter(t.hooks, func(h Hook) bool {
@@ -152,9 +157,9 @@ func (n *Notifier) configured(t *task) []Hook {
 	})
 }
 
-// Enqueue queues an event. It replaces a waiting event of the same subject. The function ready, if not nil, is called
-// before the hooks run, and may block until its context ends. If the event's state is the one that was delivered last,
-// it is not delivered again unless Event.Again is set.
+// Enqueue queues an event for its subject's hooks, replacing any event that's still waiting, and returns immediately.
+// If the event's state is the one that was last delivered, the hooks don't run again unless they're new or Event.Again
+// is set. If ready isn't nil, it's called before the hooks run, and may block until its context ends.
 func (n *Notifier) Enqueue(e Event, ready func(context.Context)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -172,7 +177,7 @@ func (n *Notifier) Enqueue(e Event, ready func(context.Context)) {
 	}
 	hasNews := e.Again && e.Subject.Topic == Verdict
 	if p := q.pending; p != nil && p.State == e.State && !hasNews {
-		e = p.Event // keep the reason of the change
+		e = p.Event // the waiting event has the original reason for this state
 	}
 	q.pending = &task{Event: e, hooks: hooks[e.State], ready: ready, done: make(map[string]bool)}
 	syncx.Wake(q.wake)
@@ -182,7 +187,7 @@ func (n *Notifier) Enqueue(e Event, ready func(context.Context)) {
 	}
 }
 
-// Reports returns the last report of each subject.
+// Reports returns the result of each subject's latest delivery attempt.
 func (n *Notifier) Reports() map[Subject]Report {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -197,21 +202,21 @@ func (n *Notifier) Reports() map[Subject]Report {
 	return out
 }
 
-// countRunning adds to the number of running programs without a timeout.
+// countRunning adds change to the number of a subject's running programs that have no timeout.
 func (n *Notifier) countRunning(s Subject, change int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.running[s] += change
 }
 
-// lastDelivered returns the state that was delivered last, or "" if that is unknown.
+// lastDelivered returns the state that was last delivered to a subject's hooks, or "" if that's unknown.
 func (n *Notifier) lastDelivered(s Subject) State {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.delivered[s.String()]
 }
 
-// Begun reports whether this process or its predecessor has ever tried to deliver an event of a subject.
+// Begun reports whether this director process or its predecessor has ever tried to deliver an event for a subject.
 func (n *Notifier) Begun(s Subject) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -219,8 +224,8 @@ func (n *Notifier) Begun(s Subject) bool {
 	return tried || n.queues[s] != nil
 }
 
-// Close waits until all events are delivered or ctx ends. Then it kills the programs that still run.
-// Later events are ignored.
+// Close waits until all events are delivered or ctx ends, and then kills the programs that are still running. Events
+// that are enqueued after Close is called are ignored.
 func (n *Notifier) Close(ctx context.Context) {
 	n.mu.Lock()
 	n.closed = true
@@ -238,11 +243,12 @@ func (n *Notifier) Close(ctx context.Context) {
 	n.cancel()
 	select {
 	case <-done:
-	case <-time.After(killTimeout): // a process that is blocked in the kernel does not die
+	case <-time.After(killTimeout): // a process that's blocked in the kernel can't be killed
 	}
 }
 
-// serve delivers the events of one subject until none is waiting.
+// serve delivers a subject's events one at a time, retrying with a growing delay, and returns when there's nothing left
+// to deliver. It runs on its own goroutine.
 func (n *Notifier) serve(s Subject, q *queue) {
 	pause := firstPause
 	var retry *task
@@ -275,7 +281,7 @@ func (n *Notifier) serve(s Subject, q *queue) {
 		}
 		if n.base.Err() != nil {
 			n.setReport(q, t, report)
-			continue // interrupted: the next process repeats it
+			continue // Close interrupted the hooks, so leave the event for the next director to repeat
 		}
 
 		isNews := t.complete() || !t.tried
@@ -297,9 +303,10 @@ func (n *Notifier) serve(s Subject, q *queue) {
 	}
 }
 
-// next returns the waiting event. If there is none, it returns the argument retry, which is the event whose delivery
-// failed. If neither exists, it returns nil, and the caller must stop serving the queue. Hooks that were removed from
-// the configuration are not retried.
+// next returns the task that serve should deliver next: the waiting event if there is one, or else retry, the task
+// whose delivery just failed. It skips a state that was already delivered, unless some hooks must run anyway, and
+// doesn't retry hooks that were removed from the config. If it returns nil, the queue is marked idle and the caller
+// must stop serving it.
 func (n *Notifier) next(s Subject, q *queue, retry *task) *task {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -316,7 +323,7 @@ func (n *Notifier) next(s Subject, q *queue, retry *task) *task {
 			q.pending = nil
 			sameState := retry != nil && retry.State == t.State
 			if sameState && len(n.mustRun[s]) == 0 {
-				t.done = retry.done // do not repeat its finished hooks
+				t.done = retry.done // don't repeat the hooks that already got this state
 			}
 		}
 		retry = nil
@@ -342,7 +349,8 @@ func (n *Notifier) next(s Subject, q *queue, retry *task) *task {
 	}
 }
 
-// awaitRetry waits before the next attempt, or until a new event arrives.
+// awaitRetry sleeps for pause before a retry. It returns early if the queue is woken, as by a new event, or if Close
+// cancels the hooks.
 func (n *Notifier) awaitRetry(q *queue, pause time.Duration) {
 	select {
 	case <-time.After(pause):
@@ -358,7 +366,8 @@ func (n *Notifier) setReport(q *queue, t *task, r Report) {
 	q.last = t
 }
 
-// recordDelivered saves the last delivered state of a subject.
+// recordDelivered sets a subject's last delivered state, where "" means unknown, and writes the state file before it
+// returns. Concurrent calls may share one write.
 func (n *Notifier) recordDelivered(s Subject, state State) {
 	n.mu.Lock()
 	n.delivered[s.String()] = state
@@ -369,7 +378,7 @@ func (n *Notifier) recordDelivered(s Subject, state State) {
 	n.saving.Lock()
 	defer n.saving.Unlock()
 	if n.saved >= thisChange {
-		return // saved together with a later change
+		return // another call's write already included this change
 	}
 
 	n.mu.Lock()
@@ -381,9 +390,9 @@ func (n *Notifier) recordDelivered(s Subject, state State) {
 	}
 }
 
-// runHooks runs the unfinished hooks of an event. A program that ran is not repeated for the same
-// event, even if it failed. A program that could not be started and a URL that could not be reached
-// are tried again.
+// runHooks runs a task's unfinished hooks, programs first and then URLs, and returns their errors. A program that has
+// run is finished even if it failed. A program that couldn't be started and a URL whose request failed stay unfinished,
+// so they're tried again.
 func (n *Notifier) runHooks(t *task) error {
 	if t.Subject.Service {
 		if err := n.serviceHooks.Acquire(n.base, 1); err != nil {
@@ -410,7 +419,7 @@ func (n *Notifier) runHooks(t *task) error {
 	return errors.Join(errs...)
 }
 
-// complete reports whether all hooks have finished.
+// complete reports whether none of the task's programs and URLs needs another attempt.
 func (t *task) complete() bool {
 	for _, h := range t.hooks {
 		if t.needsAttempt(h.program()) || t.needsAttempt(h.URL) {
@@ -420,12 +429,13 @@ func (t *task) complete() bool {
 	return true
 }
 
-// needsAttempt reports whether a program or URL has yet to get the event. The key is empty if the hook has none.
+// needsAttempt reports whether a program or URL has yet to receive the event. key is a Hook.URL or the result of
+// Hook.program, and is empty if the hook doesn't have one.
 func (t *task) needsAttempt(key string) bool {
 	return key != "" && !t.done[key]
 }
 
-// recipients returns the names of the hooks for Report.To.
+// recipients returns the paths of the task's programs and the hosts of its URLs, for Report.To.
 func (t *task) recipients() (all []string) {
 	for _, h := range t.hooks {
 		if len(h.Command) > 0 {
@@ -443,5 +453,6 @@ func (h Hook) same(other Hook) bool {
 	return h.program() == other.program() && h.URL == other.URL && h.User == other.User
 }
 
-// program returns a key for the command of a hook, or "".
+// program returns the hook's command line as one string that can be compared or used as a map key. It returns "" if the
+// hook has no program.
 func (h Hook) program() string { return strings.Join(h.Command, "\x00") }

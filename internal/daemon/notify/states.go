@@ -34,8 +34,8 @@ func hookState(role desired.Role) State {
 	return Fault
 }
 
-// groupState returns the common state of virtual routers that move together, or "" if they have none
-// yet.
+// groupState returns the state that hooks see for virtual routers that move together, such as a sync group or a block's
+// IPv4 and IPv6 routers. It returns "" if they haven't settled on a common state yet.
 func groupState(members []desired.Role) State {
 	all := make(map[State]bool)
 	for _, role := range members {
@@ -44,18 +44,18 @@ func groupState(members []desired.Role) State {
 	switch {
 	case all[""]:
 		return ""
-	case all[Fault]: // a fault of one keeps all of them out of the election
+	case all[Fault]: // one member's fault keeps all of them out of the election
 		return Fault
 	case all[Stop]:
 		return Stop
-	case len(all) != 1: // none, or still changing
+	case len(all) != 1: // there are no members, or they're still changing state
 		return ""
 	}
 	return hookState(members[0])
 }
 
-// poolEvent reports whether a service has its quorum at every listener. The state is empty while
-// real servers without a verdict could change the result.
+// poolEvent returns an event that says whether a service has its quorum at all of its listen addresses. The event's
+// state is empty while real servers whose health is still unknown could change the answer.
 func poolEvent(s *config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) Event {
 	e := Event{
 		Subject: Subject{Service: true, Name: s.Name},
@@ -78,8 +78,8 @@ func poolEvent(s *config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) Eve
 	return e
 }
 
-// realEvents reports which real servers of a service are up at every listener. The state of a real
-// server without a verdict is empty.
+// realEvents returns an event for each of a service's real servers: RealDown if it's down at any listen address, and
+// RealUp if it's up at all of them. Otherwise its health is still unknown, and the event's state is empty.
 func realEvents(
 	s *config.Service,
 	pools map[ipvsctl.ServiceKey]desired.Pool,
@@ -104,7 +104,7 @@ func realEvents(
 			e.Subject = Subject{Service: true, Name: s.Name, Real: name}
 			status := entries[i].Health
 			switch {
-			case e.State == RealDown: // at an earlier listener
+			case e.State == RealDown: // it's already down at an earlier listen address
 				continue
 			case status == healthcheck.Down:
 				e.State = RealDown
@@ -121,13 +121,14 @@ func realEvents(
 	return slices.Collect(maps.Values(events))
 }
 
-// The values of the argument withAny of hooksFor.
+// These make the withAny argument readable in calls of hooksFor.
 const (
 	includingAny = true
 	excludingAny = false
 )
 
-// hooksFor returns the hooks of some states. If withAny is set, it adds the hooks under the key "any".
+// hooksFor returns the hooks that the notify table n configures for each of the given states. If withAny is set, each
+// state also gets the "any" hook.
 func hooksFor(c *config.Config, n *config.Notify, withAny bool, states ...State) Hooks {
 	hooks := make(Hooks)
 	for _, state := range states {
@@ -144,7 +145,8 @@ func hooksFor(c *config.Config, n *config.Notify, withAny bool, states ...State)
 	return hooks
 }
 
-// hookOf returns the hook under a key.
+// hookOf returns the hook that the notify table n configures under a setting such as "master" or "any", and whether
+// there is one.
 func hookOf(c *config.Config, n *config.Notify, key string) (Hook, bool) {
 	on, exists := n.On[key]
 	if !exists {
@@ -159,7 +161,7 @@ func hookOf(c *config.Config, n *config.Notify, key string) (Hook, bool) {
 	}, true
 }
 
-// RunsPrograms reports whether any hook on this node is a program.
+// RunsPrograms reports whether any of this node's hooks runs a program, as opposed to only notifying a URL.
 func RunsPrograms(c *config.Config) bool {
 	isProgram := func(h Hook) bool { return len(h.Command) > 0 }
 	for _, byState := range hooksOf(c) {
@@ -172,7 +174,7 @@ func RunsPrograms(c *config.Config) bool {
 	return false
 }
 
-// hooksOf returns the hooks of all subjects on this node.
+// hooksOf returns all the hooks that the config defines for this node, by subject.
 func hooksOf(c *config.Config) map[Subject]Hooks {
 	out := make(map[Subject]Hooks)
 	add := func(s Subject, n *config.Notify) {

@@ -15,56 +15,60 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Watcher decides which events the hooks get. It is a state machine: it has no goroutine, clock or file. Its methods
-// record what has happened, and Advance returns the events that follow from it.
+// Watcher decides which events to send to the hooks, and leaves running them to a Notifier. It's a state machine: it
+// has no goroutine, clock or file. Its methods record what has happened, and Advance returns the resulting events.
 type Watcher struct {
-	config   *config.Config    // the configuration in the last call of Advance; nil before the first
-	latest   map[Subject]State // the state in the last event of each subject
-	stopped  bool              // Advance has returned the events for the stop of the node
+	config   *config.Config    // the config in the last call of Advance; nil before the first
+	latest   map[Subject]State // the state in each subject's last event
+	stopped  bool              // Advance has already returned the events for this node stopping
 	verdicts verdicts
-	// maintenances is about [[anycast]] blocks. Package verdictwatch does the same for the pair.
+	// maintenances finds [[anycast]] blocks that still have a fault after a maintenance has ended. Package verdictwatch
+	// does the same for the pair.
 	maintenances pairverdict.Maintenances
 
 	// These fields hold what was recorded since the last call of Advance.
 	transitions []vrrp.Transition
-	toRepeat    []string // the routers whose hooks must run again; see Repeat
+	toRepeat    []string // the virtual routers whose hooks must run again; see Repeat
 }
 
-// Inputs is what the states of the subjects depend on, besides the view of the node.
+// Inputs is what Watcher.Advance needs to know in addition to the nodeview.View.
 type Inputs struct {
-	LinkUp map[string]bool // an interface has no entry while its state is unknown
-	// Probes is nil if the pools have not changed since the last call.
+	LinkUp map[string]bool // by interface name; there's no entry while the state is unknown
+	// Probes describes the health checks. Leave it nil if the pools haven't changed since the last call, and Advance
+	// will skip the services.
 	Probes *desired.Probes
-	Health map[string]healthcheck.Verdict
-	// Begun is Notifier.Begun.
+	Health map[string]healthcheck.Verdict // by health check ID
+	// Begun reports whether delivery of any event for a subject has ever been attempted. Pass Notifier.Begun.
 	Begun func(Subject) bool
-	// Failures returns the known failures behind the recorded takeovers, by router.
+	// Failures returns the failure behind each recorded takeover, where it's known, by virtual router.
 	Failures func() map[string]string
 }
 
-// Work is what the caller of Advance passes to the Notifier, in the order of the fields.
+// Work is the result of Watcher.Advance. The caller must pass its fields to the Notifier in order, so that the events
+// in Removed still reach the old hooks.
 type Work struct {
-	Removed []Event           // for the hooks of subjects that the configuration no longer has
-	Hooks   map[Subject]Hooks // the new hooks; nil if they have not changed
-	Events  []Event
+	Removed []Event           // the final events of subjects that a reload has removed
+	Hooks   map[Subject]Hooks // the new hooks for Notifier.Set; nil unless the config is new
+	Events  []Event           // all other events
 }
 
-// NewWatcher returns a watcher that has seen nothing.
+// NewWatcher returns a Watcher that doesn't know any subject's state yet.
 func NewWatcher() *Watcher {
 	return &Watcher{latest: make(map[Subject]State), maintenances: make(pairverdict.Maintenances)}
 }
 
-// Transition records a change of state of a virtual router.
+// Transition records a virtual router's state change, which the next Advance turns into events.
 func (w *Watcher) Transition(t vrrp.Transition) { w.transitions = append(w.transitions, t) }
 
-// Repeat makes the hooks of a master run again after a split brain. The hooks of the second master might have moved a
-// resource to that node, such as a floating cloud address.
+// Repeat makes a virtual router's master hooks run again after a split brain, because the other master's hooks might
+// have moved a resource, such as a floating cloud address, to that node.
 func (w *Watcher) Repeat(router string) { w.toRepeat = append(w.toRepeat, router) }
 
-// Verdict records a lasting change of the verdict on the pair.
+// Verdict records a change in the pair's verdict that has lasted long enough to report, for Advance to turn into
+// events.
 func (w *Watcher) Verdict(c pairverdict.Change) { w.verdicts.record(c) }
 
-// Advance returns what the hooks have to learn.
+// Advance returns the events that are due since the last call and, after a reload, the new hooks.
 func (w *Watcher) Advance(v nodeview.View, in Inputs) (work Work) {
 	reloaded := w.config != v.Config
 	if reloaded {
@@ -73,7 +77,7 @@ func (w *Watcher) Advance(v nodeview.View, in Inputs) (work Work) {
 		work.Hooks = hooksOf(v.Config)
 		w.config = v.Config
 		w.verdicts.configure(work.Hooks, v.Now)
-		// New hooks get these states again.
+		// Forget the states of services and anycast blocks, so that they're sent again and reach any new hooks.
 		maps.DeleteFunc(w.latest, func(s Subject, _ State) bool { return s.Service || s.Anycast })
 	}
 
@@ -91,7 +95,8 @@ func (w *Watcher) Advance(v nodeview.View, in Inputs) (work Work) {
 	return work
 }
 
-// routerEvents returns the events of virtual routers and their sync groups.
+// routerEvents returns the events for virtual routers and their sync groups. Normally those follow from the recorded
+// transitions, but after a reload, and when the node starts to stop, every router reports its state.
 func (w *Watcher) routerEvents(v nodeview.View, in Inputs, reloaded bool) (events []Event) {
 	roles := rolesView{View: v, linkUp: in.LinkUp, groups: make(map[string]State)}
 	if !v.Stopping && len(w.transitions) > 0 {
@@ -106,7 +111,7 @@ func (w *Watcher) routerEvents(v nodeview.View, in Inputs, reloaded bool) (event
 		reason := v.Roles[name].Reason
 		if reloaded || beginsToStop {
 			events = append(events, roles.events(name, reason)...)
-		} else if reason == "" { // a router that cannot start has no transition
+		} else if reason == "" { // a virtual router that can't start never has a transition
 			news := slicesx.Filter(roles.events(name, reason), w.isNews)
 			events = append(events, news...)
 		}
@@ -123,7 +128,8 @@ func (w *Watcher) routerEvents(v nodeview.View, in Inputs, reloaded bool) (event
 	return events
 }
 
-// anycastEvents returns the new states of [[anycast]] blocks.
+// anycastEvents returns an event for each [[anycast]] block whose state has changed, or that still has a fault after a
+// maintenance has ended.
 func (w *Watcher) anycastEvents(v nodeview.View) (events []Event) {
 	for _, a := range v.Config.Anycast {
 		offer := v.Offers[a.Name]
@@ -148,14 +154,15 @@ func (w *Watcher) anycastEvents(v nodeview.View) (events []Event) {
 	return events
 }
 
+// isNews reports whether e has a known state that differs from the one in its subject's last event.
 func (w *Watcher) isNews(e Event) bool { return e.State != "" && e.State != w.latest[e.Subject] }
 
-// complete adds the node, the time and the previous state to events, and records their states.
+// complete fills in each event's node, time and previous state, and remembers its state as the subject's latest.
 func (w *Watcher) complete(v nodeview.View, events []Event) []Event {
 	for i := range events {
 		e := &events[i]
 		e.Node = v.Config.Node
-		e.At = cmp.Or(e.At, v.Now) // a router that has never run has no time
+		e.At = cmp.Or(e.At, v.Now) // e.At is zero for a virtual router that has never run
 		if before := w.latest[e.Subject]; before != e.State {
 			e.Old = cmp.Or(e.Old, before)
 		}
@@ -164,7 +171,8 @@ func (w *Watcher) complete(v nodeview.View, events []Event) []Event {
 	return events
 }
 
-// removedEvents reports the subjects that only the old configuration has as stopped.
+// removedEvents returns a final event for each [[vrrp]] block, sync group and [[anycast]] block that's in the old
+// config but not in the current one. Its state is Stop, or Withdrawn for anycast.
 func removedEvents(old *config.Config, v nodeview.View) (events []Event) {
 	add := func(s Subject) {
 		events = append(events, Event{Subject: s, State: Stop, Reason: string(vrrp.ReasonRemoved), At: v.Now})
@@ -194,7 +202,8 @@ func removedEvents(old *config.Config, v nodeview.View) (events []Event) {
 	return events
 }
 
-// serviceEvents returns the new states of services and their real servers.
+// serviceEvents returns an event for each service and real server whose state has changed. It skips services without
+// hooks.
 func (w *Watcher) serviceEvents(v nodeview.View, in Inputs) (events []Event) {
 	for i := range v.Config.Services {
 		s := &v.Config.Services[i]
@@ -213,7 +222,8 @@ func (w *Watcher) serviceEvents(v nodeview.View, in Inputs) (events []Event) {
 	return events
 }
 
-// Blocks returns the names of the blocks that a subject stands for.
+// Blocks returns the names of the config blocks that the subject covers: a sync group's members, or else just its own
+// name.
 func (s Subject) Blocks(c *config.Config) []string {
 	named := func(g config.SyncGroup) bool { return g.Name == s.Name }
 	if g, found := slicesx.Find(c.SyncGroups, named); found && s.Group {
@@ -222,21 +232,22 @@ func (s Subject) Blocks(c *config.Config) []string {
 	return []string{s.Name}
 }
 
-// rolesView gives the roles of this node as hooks see them.
+// rolesView translates this node's VRRP roles into the states and events that hooks see. It caches results, so it's
+// only good for one call of Advance.
 type rolesView struct {
 	nodeview.View
 	linkUp   map[string]bool
 	failures map[string]string // see Inputs.Failures
-	groups   map[string]State  // the results of stateOf so far, by the name of the sync group
+	groups   map[string]State  // caches stateOf, by sync group name
 }
 
-// events returns the events of a virtual router and its sync group. There is no event for a state that is not final
-// yet.
+// events returns an event with the current state of a virtual router's [[vrrp]] block, and another for its sync group
+// if it has one. reason is why the state changed. A block or group whose state hasn't settled yet gets no event.
 func (v *rolesView) events(router string, reason vrrp.Reason) (events []Event) {
 	role := v.Roles[router]
 	effective := v.Priorities[router]
 	block := config.Block(router)
-	role.Reason = reason // the role may have changed since
+	role.Reason = reason // the role may have changed again since the transition
 	role = v.forHooks(router, role)
 	e := Event{
 		Subject: Subject{Name: block},
@@ -263,7 +274,8 @@ func (v *rolesView) events(router string, reason vrrp.Reason) (events []Event) {
 	return events
 }
 
-// stateOf returns the state of a sync group. It is computed once, because a thousand members may ask for it.
+// stateOf returns a sync group's state, or "" if its members haven't settled on one. The result is cached, because a
+// thousand members may ask for it.
 func (v *rolesView) stateOf(group *config.SyncGroup) State {
 	state, known := v.groups[group.Name]
 	if !known {
@@ -273,8 +285,9 @@ func (v *rolesView) stateOf(group *config.SyncGroup) State {
 	return state
 }
 
-// forHooks returns the role of a virtual router as hooks see it. While the node stops, every role is a shutdown. If
-// something keeps the virtual router out of the election after a handover, that cause becomes the reason of the role.
+// forHooks adjusts a virtual router's role to what hooks should see. While the node is stopping, every role is a
+// shutdown. If something keeps the router out of the election after a handover, that becomes the role's reason, and so
+// does a link that's down before the router has started.
 func (v *rolesView) forHooks(router string, role desired.Role) desired.Role {
 	if v.Stopping {
 		return desired.Role{State: vrrp.Init, Reason: vrrp.ReasonShutdown, Since: v.Now}
@@ -283,7 +296,7 @@ func (v *rolesView) forHooks(router string, role desired.Role) desired.Role {
 	if role.State == vrrp.Init && afterHandover {
 		role.Reason = cmp.Or(v.Ineligible(router), role.Reason)
 	}
-	if r := v.Router(router); r != nil && role.Reason == "" { // it has not started yet
+	if r := v.Router(router); r != nil && role.Reason == "" { // the virtual router hasn't started yet
 		up, known := v.linkUp[r.Interface]
 		linkDown := known && !up
 		if linkDown && !r.WithoutCarrier {
@@ -293,7 +306,7 @@ func (v *rolesView) forHooks(router string, role desired.Role) desired.Role {
 	return role
 }
 
-// rolesOf returns the roles of the virtual routers of some blocks.
+// rolesOf returns the roles of all virtual routers in the given [[vrrp]] blocks, as hooks should see them.
 func (v *rolesView) rolesOf(blocks ...string) (roles []desired.Role) {
 	for _, block := range blocks {
 		for _, name := range v.ByBlock[block] {
