@@ -6,23 +6,24 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/conntrack"
 )
 
-// fullFor is how long the conntrack table still counts as full. The kernel frees many entries at once, and the table
-// then fills again.
+// fullFor is how long we keep reporting the conntrack table as full after we last saw it full. The kernel frees many
+// entries at once, and the table then fills up again.
 const fullFor = 15 * time.Second
 
-// Conntrack is the state of the conntrack table.
+// Conntrack describes how full this host's conntrack table is.
 type Conntrack struct {
 	Table conntrack.Table
-	Full  bool
+	Full  bool // the table is full, or was within the last fullFor
 }
 
-// conntrackWatch follows the size of the conntrack table. The zero value is ready to use.
+// conntrackWatch remembers when the conntrack table was last full. The zero value is ready to use.
 type conntrackWatch struct {
-	full   conntrack.Table // as it was last found full
+	full   conntrack.Table // the table as it was at fullAt
 	fullAt time.Time
 }
 
-// judge returns the state of a table, and an error with a remedy if that is full or nearly so.
+// judge takes a new reading of the conntrack table and returns its state, plus an error with a remedy if it's full or
+// nearly full. A table keeps counting as full for fullFor, unless its limit is changed.
 func (w *conntrackWatch) judge(now time.Time, t conntrack.Table) (Conntrack, error) {
 	if t.Full() != nil {
 		w.full = t

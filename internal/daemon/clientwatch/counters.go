@@ -8,23 +8,26 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// minReplies is more than the ICMP errors that a host sends at once for a closed port. IPVS counts those as answers.
+// minReplies is how many packets a real server must have sent back before we believe that it answers datagrams. IPVS
+// counts ICMP errors as answers, so this is more than the burst of errors that a host sends for a closed port.
 const minReplies = 8
 
-// The lengths of some TCP packets without their IP header. Scanners send shorter SYNs. The SYN of Windows is missing,
-// because it is as long as an acknowledgement of other systems.
+// These are the lengths of some TCP packets without their IP header, which let us recognize them from IPVS's byte and
+// packet counters. Scanners send shorter SYNs. We leave out the SYN that Windows sends, because it's the same length as
+// an ACK from other systems.
 const (
 	resetLength    = 20
-	synLength      = 40 // of Linux and BSD
+	synLength      = 40 // Linux and BSD
 	appleSYNLength = 44
 )
 
-// counters holds the counters of a real server that the evidence needs, or their growth.
+// counters holds the IPVS counters that we use for a real server, either as totals or as the growth between two
+// readings.
 type counters struct {
 	conns                uint64
 	inPackets, inBytes   uint64
 	outPackets, outBytes uint64
-	active, inactive     uint32 // connections; these are the present numbers even in a growth
+	active, inactive     uint32 // connections; always the current numbers, never a growth
 }
 
 func countersOf(d ipvsctl.LiveDest) counters {
@@ -39,7 +42,7 @@ func countersOf(d ipvsctl.LiveDest) counters {
 	}
 }
 
-// since returns the growth since an earlier reading.
+// since returns how much the counters have grown since the reading before. It leaves active and inactive as they are.
 func (c counters) since(before counters) counters {
 	c.conns -= before.conns
 	c.inPackets -= before.inPackets
@@ -49,7 +52,8 @@ func (c counters) since(before counters) counters {
 	return c
 }
 
-// count compares the counters of the servers with the last reading.
+// count updates the service and its real servers from a new reading of their IPVS counters. It only tracks the servers
+// that get new connections, and forgets those that were removed or have weight 0.
 func (s *service) count(now time.Time, dests []ipvsctl.LiveDest) {
 	if s.servers == nil {
 		s.servers = make(map[ipvsctl.DestKey]*server, len(dests))
@@ -67,7 +71,7 @@ func (s *service) count(now time.Time, dests []ipvsctl.LiveDest) {
 			s.servers[d.Key] = srv
 		}
 		growth := countersOf(d).since(srv.counters)
-		if growth.outPackets > 0 && d.Forward == ipvsctl.NAT { // in other modes the kernel counts ICMP errors there
+		if growth.outPackets > 0 && d.Forward == ipvsctl.NAT { // in other modes, outPackets only counts ICMP errors
 			srv.answered = now
 		}
 		switch {
@@ -76,7 +80,7 @@ func (s *service) count(now time.Time, dests []ipvsctl.LiveDest) {
 				srv.closed = now
 			}
 			srv.syns.add(now, growth, s.headerLength())
-			if s.Key.FWMark == 0 { // a mark may include ports that are meant to be closed
+			if s.Key.FWMark == 0 { // a firewall mark may cover ports that are meant to be closed
 				srv.countRefusals(now, growth, s.headerLength())
 			}
 		case s.Protocol == ipvsctl.UDP && d.Forward == ipvsctl.NAT:
@@ -96,7 +100,8 @@ func (s *service) count(now time.Time, dests []ipvsctl.LiveDest) {
 	})
 }
 
-// countAll adds up all servers, because those that get no new connections may still have clients.
+// countAll updates the service's totals, and when it last saw packets in each direction. It includes real servers that
+// get no new connections, because they may still have clients.
 func (s *service) countAll(now time.Time, dests []ipvsctl.LiveDest) {
 	var sum counters
 	for _, d := range dests {
@@ -107,7 +112,7 @@ func (s *service) countAll(now time.Time, dests []ipvsctl.LiveDest) {
 		s.nat = d.Forward == ipvsctl.NAT
 	}
 	gotPackets := sum.inPackets > s.sum.inPackets
-	moreClosed := sum.inactive > s.sum.inactive // shows traffic sooner, because the counters of packets lag
+	moreClosed := sum.inactive > s.sum.inactive // shows traffic sooner, because the packet counters lag
 	if gotPackets || moreClosed {
 		s.lastInbound = now
 	}
@@ -117,7 +122,7 @@ func (s *service) countAll(now time.Time, dests []ipvsctl.LiveDest) {
 	s.sum = sum
 }
 
-// headerLength returns the length of the IP header in the packets of clients.
+// headerLength returns the length of the IP header in the packets that clients send to this listener.
 func (l Listener) headerLength() uint64 {
 	if l.Key.Address.Is6() || l.Key.Family == ipvsctl.IPv6 {
 		return rawip.Header6
@@ -125,8 +130,9 @@ func (l Listener) headerLength() uint64 {
 	return rawip.Header4
 }
 
-// atLimit reports whether the schedulers skip a server. The kernel does not show that. It skips a server from its upper
-// limit on, until the server is below its lower one.
+// atLimit reports whether the IPVS schedulers are skipping a real server because of its connection limit. The kernel
+// doesn't expose that, so we mimic it: a server is skipped from when it reaches its upper limit until it drops below
+// its lower one. wasFull says whether it was being skipped until now.
 func atLimit(d ipvsctl.LiveDest, wasFull bool) bool {
 	total := uint64(d.ActiveConns) + uint64(d.InactiveConns)
 	switch {
@@ -141,8 +147,9 @@ func atLimit(d ipvsctl.LiveDest, wasFull bool) bool {
 	return float64(total) >= defaultLower
 }
 
-// countDatagrams counts the datagrams that get no answer through NAT. It omits one for each known flow, which may be
-// a keepalive.
+// countDatagrams counts the UDP datagrams that a real server behind NAT has left unanswered, given the counters' growth
+// since the last reading. Any reply clears the count. It ignores one datagram per known flow, because that may be a
+// keepalive.
 func (srv *server) countDatagrams(now time.Time, growth counters) {
 	if growth.outPackets > 0 {
 		srv.unreplied = failures{}
@@ -159,7 +166,8 @@ func (srv *server) countDatagrams(now time.Time, growth counters) {
 	srv.unreplied.add(failuresAt(now, count))
 }
 
-// countRefusals counts the new connections while nothing but resets returns through NAT.
+// countRefusals counts a real server's new connections as refused for as long as it sends nothing but TCP resets back
+// through NAT. growth is the counters' growth since the last reading, and header is the IP header's length.
 func (srv *server) countRefusals(now time.Time, growth counters, header uint64) {
 	bytesPerReset := header + resetLength
 	onlyResets := growth.outBytes == growth.outPackets*bytesPerReset
@@ -172,21 +180,23 @@ func (srv *server) countRefusals(now time.Time, growth counters, header uint64) 
 	}
 }
 
-// streak is a series of readings in which a server got nothing but SYNs of one length. A client that gets an answer
-// sends packets of other lengths, even if it only resets the connection.
+// streak is a run of counter readings in which a real server received nothing but SYNs of one length. That suggests
+// that no handshake completes, because a client that gets an answer sends packets of other lengths, even if it only
+// resets the connection.
 type streak struct {
-	length         uint64 // of each SYN, without its IP header
+	length         uint64 // each SYN's length, without its IP header
 	conns, packets uint64
 	first, last    time.Time
 }
 
-// add continues, ends or begins a streak.
+// add takes the counters' growth since the last reading. It extends or starts the streak if all the new packets look
+// like SYNs, and ends it if they don't. header is the IP header's length.
 func (s *streak) add(now time.Time, growth counters, header uint64) {
 	if now.Sub(s.last) > failureTTL {
 		*s = streak{}
 	}
 	if growth.inPackets == 0 {
-		return // the kernel updates its counters every two seconds
+		return // nothing new yet; the kernel only updates its counters every two seconds
 	}
 	bytesPerPacket := growth.inBytes / growth.inPackets
 	length := bytesPerPacket - header
@@ -204,10 +214,11 @@ func (s *streak) add(now time.Time, growth counters, header uint64) {
 	s.last = now
 }
 
-// includes reports whether an attempt that was first seen at some time belongs to the streak.
+// includes reports whether a connection that we first saw at the given time falls within the run of SYN-only readings.
 func (s streak) includes(at time.Time) bool { return s.conns > 0 && !at.Before(s.first) }
 
-// repeats reports whether most clients have sent their SYN again: there are more than 1.5 packets per connection.
+// repeats reports whether most clients in the streak have retransmitted their SYN, meaning that there are more than 1.5
+// packets per connection.
 func (s streak) repeats() bool {
 	ifHalfRepeat := s.conns + s.conns/2 // the number of packets if every second client repeats its SYN
 	return s.conns > 0 && s.packets > ifHalfRepeat

@@ -12,41 +12,44 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// The firewall is tested again after each change, but the pause between two tests doubles up to maxRetest while the
-// rules keep changing. A firewall that drops requests is also tested again after maxRetest, because a rule may depend
-// on a rate.
+// We test the firewall again whenever its rules change, but while they keep changing, the delay between tests doubles
+// from minRetest up to maxRetest. A firewall that drops requests is also retested after maxRetest, because the rule may
+// be a rate limit.
 const (
 	minRetest = 4 * time.Second
 	maxRetest = time.Minute
 )
 
-// maxPostponed limits how often in a row the last result stands in while another process tests the firewall.
+// maxPostponed is how many times in a row we reuse the last result because another process is testing the firewall.
 const maxPostponed = 10
 
-// firewallTest holds the last test of the firewall, and decides when to repeat it.
+// firewallTest caches the result of sending test packets through this host's firewall, and decides when to send them
+// again.
 type firewallTest struct {
-	packets   []nftrace.Packet
-	result    *facts.Segment // nil before the first test
-	at        time.Time
-	pause     time.Duration // the least time until the next test with the same packets
-	postponed int
+	packets   []nftrace.Packet // the packets that result is about
+	result    *facts.Segment   // nil before the first test
+	at        time.Time        // when result was obtained
+	pause     time.Duration    // the minimum delay before testing the same packets again
+	postponed int              // how many tests in a row have found another process testing
 
-	// These are from the last inspection.
-	stopsClients bool
+	// noteFindings sets these from the last inspection.
+	stopsClients bool // a client port is closed, or the firewall drops the ends of connections
 	closed       int  // the number of closed ports
-	justClosed   bool // that number has grown
+	justClosed   bool // more ports are closed than in the inspection before
 }
 
-// resultFor returns what the firewall does to some packets. It sends them only if a test is due.
+// resultFor returns what the firewall does to the given test packets. It only sends them if a test is due, and
+// otherwise returns the last result.
 func (f *firewallTest) resultFor(ctx context.Context, now time.Time, packets []nftrace.Packet) *facts.Segment {
-	generation, _ := nft.Generation() // after an error, the test reports the cause
+	generation, _ := nft.Generation() // if this fails, the test itself reports why
 	if f.due(now, packets, generation) {
 		f.noteResult(now, packets, facts.LookAtFirewall(ctx, packets))
 	}
 	return f.result
 }
 
-// due reports whether the firewall has to be tested now. It also updates the pause between two tests.
+// due reports whether the firewall has to be tested now, and updates the delay between tests. generation is the
+// nftables ruleset's generation, which changes whenever the rules do.
 func (f *firewallTest) due(now time.Time, packets []nftrace.Packet, generation uint32) bool {
 	if !slices.Equal(packets, f.packets) || f.postponed > 0 || f.result.Busy {
 		return true
@@ -55,7 +58,8 @@ func (f *firewallTest) due(now time.Time, packets []nftrace.Packet, generation u
 	failed := f.result.Untraced != ""
 	waited := now.Sub(f.at)
 	switch {
-	case changed && f.justClosed: // the test may have met a reload, and this inspection would raise the alarm
+	// The last test may have run during a firewall reload, and reusing its result would raise the alarm.
+	case changed && f.justClosed:
 		return true
 	case waited < f.pause:
 		return false
@@ -68,7 +72,9 @@ func (f *firewallTest) due(now time.Time, packets []nftrace.Packet, generation u
 	return f.stopsClients && waited >= maxRetest
 }
 
-// noteResult keeps the result of a test. A running doctor must not make this node forget a closed port.
+// noteResult stores a firewall test's result. If the test couldn't run because another process was testing, it keeps
+// the previous result, up to maxPostponed times, so that running haldir doctor doesn't make this node forget a closed
+// port.
 func (f *firewallTest) noteResult(now time.Time, packets []nftrace.Packet, result *facts.Segment) {
 	if result.Busy && slices.Equal(packets, f.packets) && f.postponed < maxPostponed {
 		f.postponed++
@@ -80,7 +86,8 @@ func (f *firewallTest) noteResult(now time.Time, packets []nftrace.Packet, resul
 	f.postponed = 0
 }
 
-// noteFindings keeps what an inspection has made of the result.
+// noteFindings records whether an inspection found clients blocked or newly closed ports, which affects how soon the
+// firewall is tested again.
 func (f *firewallTest) noteFindings(found doctor.Inspection) {
 	isClosed := func(p doctor.ClientPort) bool { return p.State == doctor.Closed }
 	closed := len(slicesx.Filter(found.ClientPorts, isClosed))

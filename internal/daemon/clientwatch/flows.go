@@ -11,35 +11,39 @@ import (
 )
 
 const (
-	// roundTrip is the time within which a half-open monitor resets its connection. A SYN is repeated later.
+	// roundTrip is how quickly we expect a half-open monitoring probe to reset its connection. A real client takes
+	// longer than this to repeat its SYN.
 	roundTrip = time.Second / 2
-	// longestPause is the longest pause of a connection that is in use.
+	// longestPause is the longest gap between packets for which a connection still counts as being in use.
 	longestPause = 30 * time.Second
 )
 
-// flows follows TCP connections from one sample to the next. Only a connection that completes between two samples is
-// evidence: older ones stay in the table long after their server has failed.
+// flows follows TCP connections from one sample of the IPVS connection table to the next. Only a connection that
+// completes between two samples is evidence that clients are served, because older ones stay in the table long after
+// their server has failed.
 type flows struct {
-	known   map[flowKey]*flow // nil before the first sample
-	whole   bool              // the last sample was the whole table
-	pending bool              // the last sample had half-open connections of clients, or failed attempts still count
+	known   map[flowKey]*flow // the connections in the last two samples; nil before the first
+	whole   bool              // the last sample covered the entire table
+	pending bool              // we need another sample, to follow up on half-open connections or failed attempts
 }
 
 type flowKey struct{ client, virtual, dest netip.AddrPort }
 
-// flow is a connection in one state. Each packet renews its timer.
+// flow is a TCP connection for as long as it stays in one state. The connection table doesn't show packets, but each
+// packet restarts the entry's timer, so we infer them from that.
 type flow struct {
 	state    string
-	since    time.Time     // when it was first seen in this state; zero if its age is unknown
-	expires  time.Time     // the latest time at which its timer in the kernel can run out
-	pause    time.Duration // between the last two packets that the samples have shown
-	renewed  bool          // a packet has passed later than a round trip after the first one
+	since    time.Time     // when we first saw it in this state; zero if its age is unknown
+	expires  time.Time     // the latest time at which the kernel's timer can run out
+	pause    time.Duration // the gap between the last two packets that the samples have revealed
+	renewed  bool          // a packet has passed more than roundTrip after the first one
 	repeated bool          // the counters show that the client has sent its SYN again
-	missed   bool          // the last sample lacked it, as can happen while the table changes
+	missed   bool          // it wasn't in the last sample, as can happen while the table is changing
 }
 
 func keyOf(c ipvsctl.Connection) flowKey { return flowKey{c.Client, c.Virtual, c.Dest} }
 
+// halfOpen reports whether the connection is still in its TCP handshake. f may be nil.
 func (f *flow) halfOpen() bool {
 	if f == nil {
 		return false
@@ -47,14 +51,17 @@ func (f *flow) halfOpen() bool {
 	return f.state == "SYN_RECV" || f.state == "SYNACK"
 }
 
-// latestExpiry returns when a timer runs out at the latest. The kernel has rounded the time left down to seconds.
+// latestExpiry returns the latest time at which a connection's timer can run out, given the time left that the kernel
+// reports, which is rounded down to whole seconds.
 func latestExpiry(now time.Time, left time.Duration) time.Time {
 	roundedUp := left + time.Second
 	return now.Add(roundedUp)
 }
 
-// renew records the timer of an entry, which the kernel has rounded down to seconds at some time between began and now.
-// It reports whether a packet has passed, and its pause has not grown. A sender without answers doubles each pause.
+// renew updates the flow from its timer in a new sample. left is the time remaining, which the kernel rounded down to
+// whole seconds at some point between began and now. It reports whether the connection carries steady traffic: a packet
+// has passed, and the gap between packets hasn't grown. A growing gap suggests retransmissions, because a sender that
+// gets no answer doubles its delay each time.
 func (f *flow) renew(began, now time.Time, left time.Duration) (steady bool) {
 	f.missed = false
 	earliestExpiry := began.Add(left)
@@ -75,7 +82,8 @@ func (f *flow) renew(began, now time.Time, left time.Duration) (steady bool) {
 	return steady
 }
 
-// follow compares a sample with the previous one, and records the result in the services and their servers.
+// follow compares a sample of the connection table with the previous one, and records the completed connections and
+// failed attempts in the services and their real servers.
 func (f *flows) follow(now time.Time, sample Sample, services map[ipvsctl.ServiceKey]*service) {
 	find := finder(services)
 	covered := f.covered(sample)
@@ -87,7 +95,8 @@ func (f *flows) follow(now time.Time, sample Sample, services map[ipvsctl.Servic
 			continue
 		}
 		old := f.known[keyOf(c)]
-		ageKnown := old != nil || i < covered // the previous sample had it, or would have had it if it had existed
+		// We know the connection's age if the previous sample included it, or would have if it had existed then.
+		ageKnown := old != nil || i < covered
 		next := old
 		if old == nil || old.state != c.State {
 			next = &flow{state: c.State, expires: latestExpiry(now, c.Expires), pause: longestPause}
@@ -109,7 +118,7 @@ func (f *flows) follow(now time.Time, sample Sample, services map[ipvsctl.Servic
 		}
 		justOpened := old == nil && ageKnown
 		switch {
-		case srv == nil || c.Learned || c.State == "NONE": // no evidence about a watched server
+		case srv == nil || c.Learned || c.State == "NONE": // this says nothing about a real server that we watch
 		case next.halfOpen():
 			f.pending = true
 			sameState := next == old
@@ -135,7 +144,8 @@ func (f *flows) follow(now time.Time, sample Sample, services map[ipvsctl.Servic
 	}
 }
 
-// carryOver returns the flows of the last sample, and marks them as missed until the next sample has them.
+// carryOver returns a new map with the last sample's connections, each marked as missed until the next sample includes
+// it. That way a connection is only forgotten once two samples in a row lack it.
 func (f *flows) carryOver() map[flowKey]*flow {
 	known := make(map[flowKey]*flow, len(f.known))
 	for key, old := range f.known {
@@ -147,7 +157,8 @@ func (f *flows) carryOver() map[flowKey]*flow {
 	return known
 }
 
-// covered returns how many entries of a sample are in the part of the table that the previous sample covered.
+// covered returns how many of a sample's leading entries lie in the part of the connection table that the previous
+// sample also read. An unknown connection among those must be new.
 func (f *flows) covered(sample Sample) int {
 	if f.whole {
 		return len(sample.Entries)
@@ -161,7 +172,7 @@ func (f *flows) covered(sample Sample) int {
 	return 0
 }
 
-// marks reports whether packets to an address and port get the firewall mark of the service.
+// marks reports whether packets to the given address and port get this service's firewall mark.
 func (s *service) marks(address netip.Addr, port uint16) bool {
 	return slices.ContainsFunc(s.Marked, func(marked config.Range) bool {
 		hasAddress := marked.From.Compare(address) <= 0 && address.Compare(marked.To) <= 0
@@ -170,8 +181,8 @@ func (s *service) marks(address netip.Addr, port uint16) bool {
 	})
 }
 
-// finder returns a function that finds the listener and the real server of a connection. The server is nil if it is
-// not watched.
+// finder returns a function that looks up a TCP connection's service and real server. Both are nil if we don't watch
+// the service, and the server alone is nil if we don't watch that server.
 func finder(services map[ipvsctl.ServiceKey]*service) func(ipvsctl.Connection) (*service, *server) {
 	var marked []*service
 	for key, s := range services {
@@ -194,7 +205,7 @@ func finder(services map[ipvsctl.ServiceKey]*service) func(ipvsctl.Connection) (
 		if srv := s.servers[key]; srv != nil {
 			return s, srv
 		}
-		key.Port = 0 // a server without a port gets all ports of a mark
+		key.Port = 0 // a real server without a port receives all the ports of a firewall mark
 		return s, s.servers[key]
 	}
 }

@@ -9,49 +9,55 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Symptom is how the attempts of clients fail.
+// Symptom is the way in which clients' attempts to reach a real server fail.
 type Symptom int
 
-// The first two symptoms prove a fault. Each of the others also has a harmless explanation.
+// Unanswered and Refused prove that there's a fault. Each of the other symptoms could also have a harmless explanation.
 const (
-	Unanswered  Symptom = iota // clients repeat their SYN
+	Unanswered  Symptom = iota // clients keep repeating their SYN
 	Refused                    // the server answers each SYN with a reset
-	OnlyNew                    // clients repeat their SYN, but open connections are in use
-	Undelivered                // clients repeat their SYN, but answers return through this director
+	OnlyNew                    // clients repeat their SYN, but open connections still carry traffic
+	Undelivered                // clients repeat their SYN, although replies return through this node
 	Abandoned                  // clients send one SYN from each port, and nothing else
 	Unreplied                  // datagrams get no answer
 )
 
+// certain reports whether the symptom proves a fault, with no harmless explanation.
 func (s Symptom) certain() bool { return s == Unanswered || s == Refused }
 
-// Outcome is what clients got from a real server, or from all servers of a listener.
+// Outcome sums up how clients are faring at one real server, or at all the real servers of an IPVS service.
 type Outcome struct {
-	// Completed is when a TCP connection was last seen to complete, or an answer to return through NAT. Zero means
-	// never.
+	// Completed is when we last saw a TCP handshake complete, or a UDP reply return through NAT. It's zero if we never
+	// have.
 	Completed time.Time
-	// Failed counts the attempts that have failed since then. It is zero until they are enough for an alarm.
+	// Failed counts the connection attempts that have failed since the last success. It stays zero until there are
+	// enough for an alarm.
 	Failed  int
-	Symptom Symptom // of these attempts
-	// Nearby is true if all these attempts come from the network of their server. Routed is true if this director
-	// reaches their servers only through a router.
+	Symptom Symptom // how those attempts fail
+	// Nearby is true if all the failed attempts come from their real server's subnet. Routed is true if this node only
+	// reaches the failing servers through a gateway.
 	Nearby, Routed bool
-	// Full is true for a listener whose servers have all reached their upper limit.
+	// Full is true for an IPVS service whose real servers have all reached their upper connection limit.
 	Full bool
 }
 
-// Service is what the clients of a listener got.
+// Service describes how the clients of one IPVS service are faring, overall and at each real server.
 type Service struct {
 	Outcome
-	// Outage is true if the listener is full or its attempts fail, and it is certain that no client gets answers.
+	// Outage is true if it's certain that no client gets answers, because the real servers are full or connections
+	// fail.
 	Outage bool
-	// Questioned is when new connections gave a reason to doubt all earlier evidence. Zero means never.
+	// Questioned is when new connections were abandoned or reset often enough to cast doubt on all earlier evidence
+	// that clients are served. It's zero if there's no such doubt.
 	Questioned time.Time
-	Servers    map[ipvsctl.DestKey]Outcome // those that get new connections, unless nothing is known about them
-	// Suspects are the servers at which attempts fail, if the field Failed is not zero.
+	// Servers holds the outcome for each real server that gets new connections, unless we know nothing about it.
+	Servers map[ipvsctl.DestKey]Outcome
+	// Suspects are the real servers at which attempts fail. It's empty while Failed is zero.
 	Suspects []netip.Addr
 }
 
-// outcome judges a listener. It fails if enough attempts fail, and no server is known to work.
+// outcome sums up how the service's clients are faring. The service only counts as failing if enough attempts have
+// failed and no real server is known to work. whole is true if the last sample covered the entire connection table.
 func (s *service) outcome(now time.Time, whole bool) Service {
 	var out Service
 	out.Full = len(s.servers) > 0 // until the loop finds a server that is not full
@@ -86,7 +92,9 @@ func (s *service) outcome(now time.Time, whole bool) Service {
 	if out.Failed == 0 || symptomTooWeak {
 		out.Symptom = Unanswered
 	}
-	if out.Full && s.Protocol == ipvsctl.TCP { // the kernel drops new connections without counting them
+	// When all servers are full, the kernel drops new connections without counting them, so the only sign of an outage
+	// is that there's no traffic at all.
+	if out.Full && s.Protocol == ipvsctl.TCP {
 		silent := now.Sub(s.lastInbound) >= alarmDelay
 		out.Outage = s.sum.active == 0 && silent
 	}
@@ -100,8 +108,8 @@ func (s *service) outcome(now time.Time, whole bool) Service {
 	return out
 }
 
-// addServers adds the outcomes of the servers, and the suspects. The argument works is true if some server of the
-// listener is known to work. For whole, see failuresOf.
+// addServers fills in out.Servers and out.Suspects. works is true if any of the service's real servers is known to
+// work, and whole is true if the last sample covered the entire connection table.
 func (s *service) addServers(out *Service, now time.Time, whole, works bool) {
 	for key, srv := range s.servers {
 		f, symptom := s.failuresOf(srv, now, whole)
@@ -129,7 +137,7 @@ func (s *service) addServers(out *Service, now time.Time, whole, works bool) {
 	out.Suspects = slices.Compact(out.Suspects)
 }
 
-// alarming reports whether failed attempts are enough for an alarm.
+// alarming reports whether enough attempts have failed, starting long enough ago, to raise an alarm.
 func (s *service) alarming(f failures, now time.Time) bool {
 	enough := minFailures
 	if s.Protocol == ipvsctl.UDP {
@@ -138,31 +146,33 @@ func (s *service) alarming(f failures, now time.Time) bool {
 	return f.count >= enough && now.Sub(f.first) >= alarmDelay
 }
 
-// inUse reports whether clients may get answers on open connections.
+// inUse reports whether the service's open connections carry steady traffic, so that some clients may still be getting
+// answers.
 func (s *service) inUse(now time.Time) bool {
 	const longestSilence = longestPause + alarmDelay
 	answersStopped := s.nat && now.Sub(s.answered) > longestSilence
 	return now.Before(s.inUseUntil) && !answersStopped
 }
 
-// failuresOf returns the failed attempts at a server. The argument whole is false if the connection table is too large
-// for a sample to show the connections of a small service.
+// failuresOf returns the failed attempts at a real server, and their symptom. whole is false if the last sample only
+// covered part of the connection table. Such a sample may miss a small service's connections, so the counters can stand
+// in for it.
 func (s *service) failuresOf(srv *server, now time.Time, whole bool) (failures, Symptom) {
 	waiting := srv.waiting
 	counted := failures{count: int(srv.syns.conns), first: srv.syns.first, last: srv.syns.last}
 	spansReadings := counted.last.After(counted.first)
 	countersShowMore := spansReadings && counted.count > waiting.count
 	if !whole && srv.syns.repeats() && countersShowMore {
-		if waiting.allNearby() { // the counters do not show the clients
+		if waiting.allNearby() { // the counters don't show client addresses, so go by the sample
 			counted.nearby = counted.count
 		}
 		waiting = counted
 	}
-	// The counters lag, so they may show the answers to earlier clients at the first attempt.
+	// The counters lag, so around the first failed attempt they may still show replies to earlier clients.
 	const lag = alarmDelay / 2
 	answeredAfterLag := srv.answered.Sub(waiting.first) > lag
 	answeredLately := waiting.last.Sub(srv.answered) < alarmDelay
-	keepsRefusing := srv.refused.last.After(srv.refused.first) // a restart takes only a moment
+	keepsRefusing := srv.refused.last.After(srv.refused.first) // a restart only refuses clients for a moment
 	repliesAreDue := s.Replies || s.replied
 	switch {
 	case s.Protocol == ipvsctl.UDP && repliesAreDue:

@@ -9,20 +9,22 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// UnsafePrograms names programs that run although a user other than root can change them. To refuse them would empty a
-// pool, or hide the death of a server.
+// UnsafePrograms reports the check and tracker programs that haldir runs even though a user other than root can modify
+// them. Refusing to run them would empty a pool or hide a server's death. Each field is nil if there's no such program.
 type UnsafePrograms struct {
-	Check  error // the first check of the type exec that runs as root
-	Script error // the first script of a tracker that does not run as root; the checker refuses the others
+	Check  error // the first unsafe exec check that runs as root
+	Script error // the first unsafe tracker script that doesn't run as root; the checker refuses those that do
 }
 
-// programs examines the programs that this node runs. The zero value is ready to use.
+// programs finds the exec checks and tracker scripts whose files have unsafe permissions. It caches the list of
+// programs for each config. The zero value is ready to use.
 type programs struct {
 	config          *config.Config
-	checks, scripts []healthcheck.Exec // of config, each once
+	checks, scripts []healthcheck.Exec // the programs in config, without duplicates
 }
 
-// unsafe examines the programs of a configuration.
+// unsafe checks who can modify the exec checks and tracker scripts in a config, and returns the first unsafe one of
+// each kind.
 func (p *programs) unsafe(c *config.Config) UnsafePrograms {
 	if c != p.config {
 		p.config = c
@@ -34,7 +36,8 @@ func (p *programs) unsafe(c *config.Config) UnsafePrograms {
 	return UnsafePrograms{Check: firstUnsafe(p.checks, script.IsRoot), Script: firstUnsafe(p.scripts, isNotRoot)}
 }
 
-// firstUnsafe returns an error for the first unsafe program whose user matches.
+// firstUnsafe returns an error for the first program that has unsafe permissions, or nil. It only looks at programs
+// that run as a user for whom matches returns true.
 func firstUnsafe(all []healthcheck.Exec, matches func(user string) bool) error {
 	for _, exec := range all {
 		if !matches(exec.User) {
@@ -47,7 +50,8 @@ func firstUnsafe(all []healthcheck.Exec, matches func(user string) bool) error {
 	return nil
 }
 
-// checksOf returns the checks of the type exec that this node runs, and the scripts of its trackers.
+// checksOf returns the exec checks that this node runs, for real servers and trackers, and separately its script
+// trackers.
 func checksOf(c *config.Config) (checks, scripts []config.Check) {
 	isExec := func(check config.Check) bool { return check.Type == "exec" }
 	for _, s := range c.Services {
@@ -72,7 +76,7 @@ func checksOf(c *config.Config) (checks, scripts []config.Check) {
 	return checks, scripts
 }
 
-// distinctPrograms returns the programs of some checks of the type exec, each once.
+// distinctPrograms decodes the program that each exec check runs, skipping duplicates.
 func distinctPrograms(checks []config.Check) (all []healthcheck.Exec) {
 	seen := make(map[healthcheck.Options]bool)
 	for _, check := range checks {
@@ -81,7 +85,7 @@ func distinctPrograms(checks []config.Check) (all []healthcheck.Exec) {
 		}
 		seen[check.Options] = true
 		var exec healthcheck.Exec
-		if check.Options.Decode(&exec) == nil { // otherwise the checker refuses it too
+		if check.Options.Decode(&exec) == nil { // if it can't be decoded, the checker won't run it either
 			all = append(all, exec)
 		}
 	}

@@ -7,30 +7,34 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// manyTries is how many half-open connections make an address a client that needs the service.
+// manyTries is how many half-open connections one address must have before we take it for a client that really needs
+// the service, rather than a port scan.
 const manyTries = 20
 
-// round holds what one sample shows about new connections.
+// round collects what one sample of the IPVS connection table shows about new connections: which ones completed their
+// handshake, and which are stuck.
 type round struct {
 	now      time.Time
-	whole    bool // the sample is the whole table
+	whole    bool // the sample covers the entire table
 	attempts []attempt
 	served   map[netip.Addr]bool // the clients that got an answer
-	answered map[*server]bool    // the servers with a new connection that is past its handshake
-	resets   map[*service]int    // how many new connections through NAT were reset
-	complete map[*service]bool   // the services with such a connection that was not reset
+	answered map[*server]bool    // the real servers with a new connection that's past its handshake
+	resets   map[*service]int    // how many new NAT connections were reset
+	complete map[*service]bool   // the services with a new connection that completed and wasn't reset
 }
 
-// attempt is a half-open connection that was also in an earlier sample.
+// attempt is a client's TCP connection that's still half-open after we saw it in an earlier sample, so it may be
+// failing.
 type attempt struct {
 	*flow
 	client  netip.Addr
-	nearby  bool // the client is in the network of the server
+	nearby  bool // the client is in the real server's subnet
 	service *service
 	server  *server
 }
 
-// outdated reports whether the attempt began before the failures of its server were last reset.
+// outdated reports whether the attempt began before its real server's failures were last cleared, so that it no longer
+// counts against the server.
 func (a attempt) outdated() bool { return a.since.Before(a.server.cleared) }
 
 func newRound(now time.Time, whole bool) *round {
@@ -44,7 +48,7 @@ func newRound(now time.Time, whole bool) *round {
 	}
 }
 
-// addAnswer adds a new connection that is past its handshake.
+// addAnswer records a new connection that has gotten past its handshake, which shows that the real server srv answered.
 func (r *round) addAnswer(c ipvsctl.Connection, s *service, srv *server) {
 	r.served[c.Client.Addr()] = true
 	r.answered[srv] = true
@@ -52,12 +56,13 @@ func (r *round) addAnswer(c ipvsctl.Connection, s *service, srv *server) {
 	case c.State != "CLOSE":
 		srv.completed = r.now
 		r.complete[s] = true
-	case s.nat: // otherwise the reset came from the client
+	case s.nat: // without NAT we only see the client's packets, so the reset was the client's
 		r.resets[s]++
 	}
 }
 
-// record updates the services and their servers.
+// record applies the sample's results to the services and their real servers. It clears the failures of servers that
+// answered, and updates the others' failed attempts.
 func (r *round) record(services map[ipvsctl.ServiceKey]*service) {
 	unresponsive := r.unresponsive()
 	for _, s := range services {
@@ -76,7 +81,8 @@ func (r *round) record(services map[ipvsctl.ServiceKey]*service) {
 	waiting, abandoned := r.failures()
 	for _, s := range services {
 		for _, srv := range s.servers {
-			// A sample that ends early, as on a busy machine, does not refute a larger one.
+			// A sample that was cut short, as on a busy machine, doesn't disprove the failures that a larger one
+			// showed.
 			refutes := r.whole || waiting[srv].count >= srv.waiting.count
 			outdated := r.now.Sub(srv.waiting.last) > failureTTL
 			if refutes || outdated {
@@ -87,7 +93,8 @@ func (r *round) record(services map[ipvsctl.ServiceKey]*service) {
 	}
 }
 
-// unresponsive returns the clients that keep failing although their server has served another client.
+// unresponsive returns, for each service, the clients whose handshakes keep failing although their real server has
+// since served someone else. We don't blame the server for those.
 func (r *round) unresponsive() map[*service]map[netip.Addr]bool {
 	unresponsive := make(map[*service]map[netip.Addr]bool)
 	for _, a := range r.attempts {
@@ -104,8 +111,9 @@ func (r *round) unresponsive() map[*service]map[netip.Addr]bool {
 	return unresponsive
 }
 
-// failures counts the failed attempts at each server. A client that waits for an answer repeats its SYN, which scans
-// and half-open monitors do not. A client that was refused sends nothing more, but may try again from another port.
+// failures counts the sample's failed connection attempts for each real server. waiting counts clients that repeat
+// their SYN because they're waiting for an answer, which scans and half-open monitoring probes don't do. abandoned
+// counts clients that send nothing more but try again from another port, as a refused client may.
 func (r *round) failures() (waiting, abandoned map[*server]failures) {
 	waiting = make(map[*server]failures)
 	abandoned = make(map[*server]failures)
@@ -126,22 +134,23 @@ func (r *round) failures() (waiting, abandoned map[*server]failures) {
 		if a.outdated() || a.service.unresponsive[a.client] || counted[a.client] {
 			continue
 		}
-		// The timer misses most clients that repeat their SYN only once, but the counters may show them.
+		// The connection's timer misses most clients that only repeat their SYN once, but the counters may show them.
 		triedAgain := tries[a.client] > 1
 		onlySYNs := r.whole && triedAgain && a.server.syns.includes(a.since)
 		if onlySYNs && a.server.syns.repeats() {
 			a.repeated = true
 		}
-		// With NAT the repeated answers of the server also renew the timer.
+		// With NAT, the server's repeated answers also renew the timer, so a renewal only proves that the client
+		// repeated its SYN if no answers came back.
 		unanswered := a.since.After(a.server.answered)
-		// The answers on open connections hide whether an attempt got one. But no ordinary scan tries so often.
+		// Replies on open connections hide whether this attempt got one, but no ordinary scan tries this often.
 		keepsTrying := tries[a.client] >= manyTries && a.service.inUse(r.now)
 		timerShowsRepeat := a.renewed && (unanswered || keepsTrying)
 		switch {
 		case a.repeated || timerShowsRepeat:
 			count(waiting, a)
-			// In a partial sample each client counts only once. Such a sample may show a flood from one address, and
-			// miss the few good connections.
+			// In a partial sample, each client only counts once, because the sample may show a flood from one address
+			// and miss the few good connections.
 			counted[a.client] = !r.whole
 		case onlySYNs && unanswered:
 			count(abandoned, a)

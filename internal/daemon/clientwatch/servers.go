@@ -17,30 +17,34 @@ import (
 )
 
 const (
-	// answerTimeout is how long a server on this host may take to answer a datagram.
+	// answerTimeout is how long we wait for a UDP server on this host to answer a test request.
 	answerTimeout = time.Second
-	// misansweredAfter is how many tests in a row must fail before the server is blamed.
+	// misansweredAfter is how many tests in a row must get no answer from the VIP before we report that a UDP server
+	// answers from the wrong address.
 	misansweredAfter = 2
 )
 
-// Mistake is a mistake in the setup of a tracked server on this host.
+// Mistake is a mistake in how a tracked server on this host, such as a proxy, is set up.
 type Mistake struct {
-	Target string // the target of the tracker; see config.Tracker.Target
-	// Misdirected is true if the tracker asks where the server does not listen. That matters only while it is down.
+	Target string // what the server's tracker checks; see config.Tracker.Target
+	// Misdirected is true if the tracker checks an address that the server doesn't listen on. That only matters while
+	// the tracker is down.
 	Misdirected bool
 	Text        string // describes the mistake and its remedy
 }
 
-// localServers examines the tracked servers whose sockets are not enough evidence. The zero value is ready to use.
+// localServers takes a closer look at the tracked servers on this host whose sockets alone don't show whether clients
+// get answers. The zero value is ready to use.
 type localServers struct {
-	// onPort caches serversOnPort for each socket that a tracker misses. Finding their names is expensive, because it
-	// reads the files of all processes.
+	// onPort caches serversOnPort for each socket that listens somewhere other than where its tracker checks. Finding
+	// the servers' names is expensive, because it means reading every process's files.
 	onPort map[netip.AddrPort][]facts.Server
-	// failures counts, for each virtual address, the tests in a row that got no answer from it.
+	// failures counts, for each VIP and port, how many tests in a row got no answer from there.
 	failures map[netip.AddrPort]int
 }
 
-// examine returns the mistakes of the tracked servers, and opens the client ports whose servers pass a test.
+// examine returns the mistakes in how the tracked servers are set up. It sends a request to each UDP server that's
+// still untested, and marks its entry in clientPorts as open if it answers from the VIP.
 func (s *localServers) examine(ctx context.Context, c *config.Config, clientPorts []doctor.ClientPort) (all []Mistake) {
 	before := *s
 	s.onPort = make(map[netip.AddrPort][]facts.Server)
@@ -79,6 +83,7 @@ func (s *localServers) examine(ctx context.Context, c *config.Config, clientPort
 	return all
 }
 
+// trackerOf returns the first tracker in the config that checks target, or the zero Tracker.
 func trackerOf(c *config.Config, target string) config.Tracker {
 	hasTarget := func(t config.Tracker) bool { return t.Target() == target }
 	for _, v := range c.Blocks() {
@@ -89,10 +94,10 @@ func trackerOf(c *config.Config, target string) config.Tracker {
 	return config.Tracker{}
 }
 
-// serversOnPort returns the server at a socket, followed by the other TCP servers that use its port. The server has no
-// name if it isn't a TCP server.
+// serversOnPort returns the server that listens at the given address, followed by the other TCP servers on the same
+// port. If it isn't a TCP server, the result is a single entry without a name.
 func serversOnPort(at netip.AddrPort) []facts.Server {
-	all, _ := facts.Servers() // only for better advice
+	all, _ := facts.Servers() // ignore errors, because the names only improve the advice
 	server, found := slicesx.Find(all, func(s facts.Server) bool { return s.At == at })
 	if !found {
 		return []facts.Server{{At: at}}
@@ -100,9 +105,10 @@ func serversOnPort(at netip.AddrPort) []facts.Server {
 	return append([]facts.Server{server}, preflight.OthersOnPort(server, all)...)
 }
 
-// testSource sends the request of a tracker to a virtual address of this host. The request comes from loopback, so a
-// server that leaves the choice to the kernel answers from there, and the check ignores that as a client would.
-// The result misanswered is true if the request to the virtual address times out, but one to loopback gets an answer.
+// testSource tests whether a UDP server on this host answers from the VIP, by sending the tracker's request there. The
+// request comes from loopback, so a server that lets the kernel pick the source address answers from loopback, and the
+// check ignores that answer just as a client would. own is a permanent address on the VIP's interface to try as a
+// second source, or zero. misanswered is true if the request to the VIP times out but one to loopback gets an answer.
 func testSource(
 	ctx context.Context, t config.Tracker, vip netip.AddrPort, own netip.Addr,
 ) (answered, misanswered bool) {
@@ -129,7 +135,7 @@ func testSource(
 	}
 	atVIP := ask(loopback, vip.Addr())
 	if atVIP.Reason == healthcheck.ReasonTimeout && own.IsValid() {
-		// Some servers answer through the interface of the virtual address, which does not lead to loopback.
+		// Some servers send their answer out through the VIP's interface, from where it can't reach loopback.
 		atVIP = ask(own, vip.Addr())
 	}
 	switch atVIP.Reason {

@@ -12,25 +12,30 @@ import (
 )
 
 const (
-	// usageMemory is how long a port counts as used after its last connection.
+	// usageMemory is how long a port still counts as used by clients after we last saw a connection to it.
 	usageMemory = 10 * time.Minute
-	// usageShare limits the load of many sockets: the pause is at least this many times as long as their reading.
+	// usageShare limits the load on a host with many sockets: we wait this many times as long as it took to list them
+	// before we do so again, up to half of usageMemory.
 	usageShare = 100
-	// busyPause is the pause between two watches on a busy host, because a watch costs the kernel time for each socket.
+	// busyPause is how long we stop watching for short connections if the host closes too many sockets, because
+	// watching costs the kernel time for each one.
 	busyPause = time.Minute
-	// minShort is how many short connections make a port used. A single one may be a scan.
+	// minShort is how many short connections it takes for a port to count as used, since a single one may be a scan.
 	minShort = 3
 )
 
-// usage remembers at which ports of the virtual addresses this host has had clients. The zero value is ready to use.
+// usage remembers which TCP ports on this host's VIPs have recently had clients, which helps to decide whether it
+// matters that the firewall closes a port. The zero value is ready to use.
 type usage struct {
-	seen                map[string]map[string]time.Time // the last connection, by block name and port
+	// seen holds when we last saw a connection, by block name and then by port, as in "80/tcp".
+	seen map[string]map[string]time.Time
+	// nextRead and nextWatch are the earliest times to list the open connections and to watch for short ones again.
 	nextRead, nextWatch time.Time
-	endWatch            tcpconn.EndWatch // nil unless a watch runs
+	endWatch            tcpconn.EndWatch // nil unless we're watching for short connections
 }
 
-// read looks for connections at the endpoints of doctor.Inspection.Listening. It ignores errors: without this
-// evidence, the configuration decides.
+// read records which of the listening endpoints have open connections or have just had short ones. listening is
+// doctor.Inspection.Listening. It ignores errors, because without this evidence the config decides which ports matter.
 func (u *usage) read(ctx context.Context, now time.Time, listening map[string]doctor.Listening) {
 	needed := neededConnections(listening)
 	all := slices.Collect(maps.Keys(needed))
@@ -44,7 +49,8 @@ func (u *usage) read(ctx context.Context, now time.Time, listening map[string]do
 	}
 }
 
-// neededConnections returns how many short connections make each endpoint used.
+// neededConnections returns, for each listening endpoint, how many short connections it takes to count as used by
+// clients.
 func neededConnections(listening map[string]doctor.Listening) map[netip.AddrPort]int {
 	needed := make(map[netip.AddrPort]int)
 	for _, l := range listening {
@@ -58,7 +64,8 @@ func neededConnections(listening map[string]doctor.Listening) map[netip.AddrPort
 	return needed
 }
 
-// readOpen returns the endpoints that have open connections, if a reading is due.
+// readOpen returns those of the endpoints that have open TCP connections. It returns nil if it's too soon to list the
+// sockets again.
 func (u *usage) readOpen(ctx context.Context, now time.Time, endpoints []netip.AddrPort) []netip.AddrPort {
 	if len(endpoints) == 0 || now.Before(u.nextRead) {
 		return nil
@@ -70,7 +77,8 @@ func (u *usage) readOpen(ctx context.Context, now time.Time, endpoints []netip.A
 	return used
 }
 
-// readShort returns the endpoints that have had short connections since its last call, and begins the next watch.
+// readShort returns the endpoints that have had enough short connections since the last call, and starts watching for
+// more unless the host is too busy. needed says how many are enough for each endpoint.
 func (u *usage) readShort(now time.Time, needed map[netip.AddrPort]int) (used []netip.AddrPort) {
 	busy := false
 	if u.endWatch != nil {
@@ -96,8 +104,8 @@ func (u *usage) record(now time.Time, block, port string) {
 	u.seen[block][port] = now
 }
 
-// addTo adds the used ports to those of each block, and forgets the outdated ones. A port stays used while it is
-// closed, because its clients cannot connect.
+// addTo fills in each block's used ports in all, and forgets ports that have had no client for usageMemory. A port that
+// the firewall closes isn't forgotten, because its clients can't connect.
 func (u *usage) addTo(all map[string]doctor.Ports, now time.Time) {
 	for block, p := range all {
 		seen := u.seen[block]

@@ -17,46 +17,50 @@ import (
 )
 
 const (
-	// readEvery is the pause between two readings of the traffic. The kernel updates its counters every two seconds,
-	// and shows timers in whole seconds. The fraction reveals a packet that comes a round trip after a reading.
+	// readEvery is the delay between two readings of the IPVS traffic. The kernel updates its counters every two
+	// seconds, and shows connection timers in whole seconds. The extra fraction of a second lets us detect a packet
+	// that arrives one round trip after a reading.
 	readEvery = 2*time.Second + roundTrip
-	// readShare limits the load of a huge table: the pause is at least this many times as long as a reading of the
-	// counters.
+	// readShare limits the load from a huge IPVS table: the delay between readings is at least this many times as long
+	// as it takes to read the counters.
 	readShare = 10
-	// inspectEvery is the pause between two inspections of this host.
+	// inspectEvery is the delay between two inspections of this host's sockets and firewall.
 	inspectEvery = 4 * time.Second
-	// sampleLimit and sampleTimeout limit the size and the duration of a sample. The time to read the whole connection
-	// table grows with the square of its size.
+	// sampleLimit and sampleTimeout limit how many entries of the IPVS connection table we read, and for how long. The
+	// time it takes to read the whole table grows with the square of its size.
 	sampleLimit   = 4096
 	sampleTimeout = 200 * time.Millisecond
-	// routeLimit limits the routes to failing servers that one reading looks up.
+	// routeLimit is how many routes to failing real servers we look up in one reading.
 	routeLimit = 256
-	// kernelTimeout limits the wait for any other answer of the kernel.
+	// kernelTimeout limits one whole reading of the IPVS traffic, including the address and route lookups.
 	kernelTimeout = 3 * time.Second
 )
 
-// Kernel is what a Watcher reads.
+// Kernel holds the functions through which a Watcher reads the IPVS counters and connections, and this host's addresses
+// and routes.
 type Kernel struct {
 	Services    func(context.Context, []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error)
 	Connections func(context.Context, func(ipvsctl.Connection) bool) error
 	Addresses   func(context.Context) ([]netif.PresentAddress, error)
 	RouteTo     func(context.Context, netip.Addr) (netif.Route, error)
-	// Inspect returns what clients find on this host; see Inspector.Inspect.
+	// Inspect returns whether this host's sockets and firewall let clients in; see Inspector.Inspect.
 	Inspect func(context.Context, time.Time, *config.Config) []doctor.ClientPort
 }
 
-// Watcher reads the kernel regularly. It belongs to the goroutine that calls Run.
+// Watcher regularly reads the IPVS traffic and inspects this host, and reports whether clients can be served. It
+// belongs to the goroutine that calls Run.
 type Watcher struct {
 	Kernel
-	// Work returns the running configuration, and the result of Inputs.Listeners.
+	// Work returns the running config and the listeners to watch (see Inputs.Listeners). Return an error to stop
+	// watching.
 	Work func(context.Context) (*config.Config, []Listener, error)
-	// Sink receives each new report.
+	// Sink receives each new Report. Calls never overlap.
 	Sink func(Report)
-	// Timer returns a new timer for the pauses.
+	// Timer returns a new timer, which the Watcher uses to sleep between readings.
 	Timer func() alarm.Timer
 }
 
-// Run watches until ctx ends.
+// Run reads the IPVS traffic and inspects this host, each on its own goroutine and schedule, until ctx ends.
 func (w Watcher) Run(ctx context.Context) {
 	var mu sync.Mutex
 	var report Report
@@ -76,7 +80,7 @@ func (w Watcher) Run(ctx context.Context) {
 				report.Unread = err
 			})
 		}
-		// One slow reading may be a stall of the machine.
+		// Go by the faster of the last two readings, because a single slow one may just mean that the machine stalled.
 		took := min(traffic.readTook[0], traffic.readTook[1])
 		affordablePause := readShare * took
 		return max(readEvery, affordablePause)
@@ -100,7 +104,8 @@ func (w Watcher) Run(ctx context.Context) {
 	w.repeat(ctx, inspectHost)
 }
 
-// repeat calls a function with the present work until ctx ends. The function returns the pause before its next call.
+// repeat keeps calling do with the current config and listeners, until ctx ends or w.Work fails. do returns how long to
+// wait before the next call.
 func (w Watcher) repeat(ctx context.Context, do func(*config.Config, []Listener) time.Duration) {
 	timer := w.Timer()
 	defer timer.Stop()
@@ -116,7 +121,8 @@ func (w Watcher) repeat(ctx context.Context, do func(*config.Config, []Listener)
 	}
 }
 
-// Read reads the counters, and a sample of the connections if they have changed.
+// Read takes one reading of the listeners' IPVS counters and, if t needs it, a sample of the connection table. It
+// records both in t and returns how each listener's clients are faring. With no listeners, it resets t.
 func (k Kernel) Read(ctx context.Context, t *Traffic, listeners []Listener) (map[ipvsctl.ServiceKey]Service, error) {
 	if len(listeners) == 0 {
 		*t = Traffic{}
@@ -145,12 +151,13 @@ func (k Kernel) Read(ctx context.Context, t *Traffic, listeners []Listener) (map
 	return services, nil
 }
 
-// addRoutes sets Outcome.Routed where attempts fail.
+// addRoutes sets Outcome.Routed for the failing real servers that this node only reaches through a gateway, and for
+// each service whose failing servers are all like that.
 func (k Kernel) addRoutes(ctx context.Context, services map[ipvsctl.ServiceKey]Service) {
 	routed := make(map[netip.Addr]bool)
 	isDirect := func(server netip.Addr) bool {
 		if _, known := routed[server]; !known && len(routed) < routeLimit {
-			route, _ := k.RouteTo(ctx, server) // only for better advice
+			route, _ := k.RouteTo(ctx, server) // ignore errors, because the route only improves the advice
 			routed[server] = route.Gateway.IsValid()
 		}
 		return !routed[server]
@@ -169,7 +176,8 @@ func (k Kernel) addRoutes(ctx context.Context, services map[ipvsctl.ServiceKey]S
 	}
 }
 
-// sample reads the beginning of the connection table.
+// sample reads the IPVS connection table, stopping after sampleLimit entries or sampleTimeout, and adds this host's
+// addresses and subnets.
 func (k Kernel) sample(ctx context.Context) (*Sample, error) {
 	present, err := k.Addresses(ctx)
 	if err != nil {
