@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 )
 
-// logQueueLen is how many log lines may wait for a slow log.
+// logQueueLen is how many log lines an asyncHandler queues before it starts dropping them.
 const logQueueLen = 256
 
 // asyncHandler is a slog.Handler that never blocks. Another goroutine writes the lines. If that goroutine cannot keep
@@ -44,5 +44,6 @@ func (h *asyncHandler) run() {
 	}
 }
 
-// stop must be called after the last line. Only the loop logs, so call stop when the loop has ended.
+// stop makes run return once it has written the queued lines. Nothing may be logged afterward. Only the loop logs, so
+// call stop after the loop has exited.
 func (h *asyncHandler) stop() { close(h.queue) }

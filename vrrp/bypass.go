@@ -5,20 +5,20 @@ import (
 	"time"
 )
 
-// maxBypass is for how long a master sends its multicast adverts past the firewall of this host. A reload of firewalld
-// drops them for up to 0.7 s, in which a backup would become a second master. A firewall that stays closed may also
-// stop the replies to clients, so the backup then has to take over.
+// maxBypass is how long a master keeps sending its multicast adverts past this host's firewall once the firewall
+// rejects them. Reloading firewalld drops them for up to 0.7 s, which is enough for a backup to become a second master.
+// But a firewall that stays closed may block replies to clients too, so the backup then has to take over.
 const maxBypass = time.Second
 
-// bypassCredit is for how much longer the adverts of a master may bypass the firewall. It begins at zero: a node behind
-// a closed firewall would otherwise displace a working master, and then fall silent.
+// bypassCredit tracks how much longer a master's adverts may bypass the firewall. It starts at zero, because otherwise
+// a node behind a closed firewall would displace a working master and then fall silent.
 type bypassCredit struct {
-	left    time.Duration
-	openFor time.Duration // since the last refusal, up to maxBypass
+	left    time.Duration // the remaining bypass time
+	openFor time.Duration // how long adverts have been passing since the last rejection, up to maxBypass
 }
 
-// earn records an advert that has passed the firewall. A single one renews nothing, or a firewall that drops most
-// packets would never be reported.
+// earn records an advert that passed the firewall, and refills the credit once adverts have been passing for maxBypass.
+// A single advert isn't enough, or a firewall that drops most packets would never be reported.
 func (c *bypassCredit) earn(interval time.Duration) {
 	c.openFor = min(c.openFor+interval, maxBypass)
 	if c.openFor == maxBypass {
@@ -26,14 +26,16 @@ func (c *bypassCredit) earn(interval time.Duration) {
 	}
 }
 
-// spend records a refused advert, and reports whether it may bypass the firewall.
+// spend records an advert that the firewall rejected and deducts one interval from the credit. It reports whether there
+// was credit left for this advert to bypass the firewall.
 func (c *bypassCredit) spend(interval time.Duration) bool {
 	allowed := c.left > 0
 	*c = bypassCredit{left: max(0, c.left-interval)}
 	return allowed
 }
 
-// sendMulticast is like Port.Send, for one message of each sender. The senders have the same source.
+// sendMulticast is like Port.Send, but retries the first advert that the firewall rejects with bypassFirewall.
+// messages[i] belongs to senders[i], and all senders must have the same source address.
 func (l *loop) sendMulticast(lnk *link, senders []*router, messages [][]byte) (int, error) {
 	n, err := lnk.port.Send(senders[0].source, messages)
 	for _, r := range senders[:n] {
@@ -48,13 +50,14 @@ func (l *loop) sendMulticast(lnk *link, senders []*router, messages [][]byte) (i
 	return n, err
 }
 
-// bypassFirewall sends a refused advert in the same way as those of a virtual MAC address, if the router may still do
-// that. It reports whether the advert was sent.
+// bypassFirewall resends an advert that the firewall rejected, if r's config allows that and it has bypass credit left.
+// It sets Outgoing.Via, as for a virtual MAC address, because such adverts skip the IP layer. It reports whether the
+// advert was sent.
 func (l *loop) bypassFirewall(r *router, message []byte) bool {
 	if r.cfg.ObeyFirewall || !r.bypass.spend(r.cfg.Interval) {
 		return false
 	}
 	l.log.Debug("sending an advert past the firewall of this host", "router", r.cfg.Name, "interface", r.link.name)
-	n, _ := r.link.port.SendTo(r.source, []Outgoing{{Via: r.link.name, Message: message}}) // the refusal is reported
+	n, _ := r.link.port.SendTo(r.source, []Outgoing{{Via: r.link.name, Message: message}}) // Send's error is reported
 	return n == 1
 }

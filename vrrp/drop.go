@@ -7,7 +7,7 @@ import "fmt"
 type DropReason uint8
 
 const (
-	// Accepted: the packet passed every check.
+	// Accepted means that the packet passed every check.
 	Accepted           DropReason = iota
 	DropFamily                    // addresses of different families
 	DropTTL                       // TTL or hop limit is not 255
@@ -24,10 +24,10 @@ const (
 	DropOtherInterval             // version 2: the interval differs from ours
 	DropVRID                      // no virtual router with this VRID on the interface
 	DropOwn                       // sent from our own address and looped back
-	DropStranger                  // from a different virtual router with the same VRID: it lists none of our addresses
-	DropUnsigned                  // without a trailer, although the router enforces HMAC
-	DropTrailer                   // with a trailer of an unknown form
-	DropKey                       // signed with a key whose number is unknown
+	DropStranger                  // from a different virtual router with the same VRID: it lists none of our VIPs
+	DropUnsigned                  // without an HMAC trailer, although the router enforces HMAC
+	DropTrailer                   // the HMAC trailer has an unknown format
+	DropKey                       // signed with a key whose ID is unknown
 	DropHMAC                      // signed with a wrong key, or modified
 	DropReplay                    // signed earlier than an advert that has already arrived
 	dropReasons                   // the number of reasons

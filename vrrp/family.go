@@ -9,6 +9,7 @@ import (
 type Family uint8
 
 const (
+	// The two IP families.
 	IPv4 Family = 4
 	IPv6 Family = 6
 )
@@ -46,7 +47,7 @@ func (f Family) unspecified() netip.Addr {
 	return netip.IPv4Unspecified()
 }
 
-// addressLen returns the length of an address in octets.
+// addressLen returns the length of an address in bytes.
 func (f Family) addressLen() int { return f.Group().BitLen() / 8 }
 
 // isPlain reports whether packets can carry the address: IPv4 or IPv6 without a zone, but not

@@ -2,33 +2,33 @@ package vrrp
 
 import "time"
 
-// If the firewall of this host dropped all adverts, a backup would become a second master. So the port can also
-// receive adverts before the firewall, which is called listening early. The port does this only while no advert
-// passes the firewall, so it usually receives each advert only once.
+// If this host's firewall dropped all adverts, a backup would become a second master. To prevent that, a port can also
+// capture adverts before they reach the firewall, which this package calls listening early. It only does so while no
+// advert is getting through the firewall, so each advert is usually received just once.
 
 const (
 	// blockedAfter is how long the firewall must drop every arriving advert before the Speaker reports the blockage.
 	blockedAfter = time.Second
-	// duplicateSpan is the longest time between receiving an advert before the firewall and receiving it again behind
-	// the firewall. The next advert of the same master comes later than that.
+	// duplicateSpan is the longest expected gap between capturing an advert ahead of the firewall and receiving the
+	// same advert after it has passed the firewall. The master's next advert always comes later than that.
 	duplicateSpan = MinInterval / 2
 )
 
-// Blocked tells which adverts the firewall of this host drops.
+// Blocked says in which directions this host's firewall is dropping a router's adverts.
 type Blocked struct {
 	In  bool `json:"in,omitempty"`  // adverts of other routers
 	Out bool `json:"out,omitempty"` // adverts of this router
 }
 
-// Blocked makes Run call fn when the firewall of this host starts or stops dropping a router's adverts. fn must not
-// block.
+// Blocked makes Run call fn when this host's firewall starts or stops dropping a router's adverts. fn must not block.
 func (s *Speaker) Blocked(fn func(router string, now Blocked)) {
 	s.post(func(_ time.Time, l *loop) { l.onBlocked = fn })
 }
 
-// PauseEarly stops or resumes the listening before the firewall for the present masters. That listening makes Linux
-// copy each packet that it forwards, so pause it while this host has no firewall. A router resumes it by itself as soon
-// as it is no longer master. It does not pause if the host dropped the last adverts that it heard, as rp_filter can.
+// PauseEarly pauses or resumes listening for adverts ahead of the firewall (see [EarlyPort]) for the routers that are
+// currently master. That listening makes Linux copy every packet it forwards, so pause it while this host has no
+// firewall. A router resumes automatically as soon as it's no longer master. It doesn't pause at all if the host
+// dropped the last adverts it heard, as rp_filter can.
 func (s *Speaker) PauseEarly(paused bool) {
 	s.post(func(_ time.Time, l *loop) {
 		for _, r := range l.routers {
@@ -40,7 +40,8 @@ func (s *Speaker) PauseEarly(paused bool) {
 	})
 }
 
-// resumeEarly ends the pause of a router that is no longer master.
+// resumeEarly undoes Speaker.PauseEarly for a router that's no longer master, so that it can listen ahead of the
+// firewall again.
 func (r *router) resumeEarly() {
 	if r.arrival.paused && r.state() != Master {
 		r.arrival.paused = false
@@ -48,7 +49,7 @@ func (r *router) resumeEarly() {
 	}
 }
 
-// arrival records whether the adverts of other routers pass the firewall.
+// arrival records whether the adverts that a router receives are getting through this host's firewall.
 type arrival struct {
 	early        bool      // the port also receives adverts before the firewall
 	paused       bool      // overrides early, see Speaker.PauseEarly
@@ -57,9 +58,9 @@ type arrival struct {
 	droppedSince time.Time // when the first advert after that was dropped; zero if there is none
 }
 
-// earlyAt returns the time at which a router must start to listen early if no advert passes the firewall until then.
-// That leaves time for at least one more advert from a running master before the backup's timer expires. The result ok
-// is false if the router already listens early, or cannot or must not do so.
+// earlyAt returns when r must start listening ahead of the firewall if no advert has passed the firewall by then. That
+// leaves time for at least one more advert from a running master before a backup's timer expires. ok is false if r is
+// already listening there, its port can't, or ObeyFirewall is set.
 func (r *router) earlyAt() (at time.Time, ok bool) {
 	if r.arrival.early || !r.link.hearsEarly || r.cfg.ObeyFirewall {
 		return at, false
@@ -68,7 +69,8 @@ func (r *router) earlyAt() (at time.Time, ok bool) {
 	return r.arrival.passedAt.Add(overdueAfter), true
 }
 
-// listenEarly makes the port of a link receive adverts before the firewall, for the routers whose earlyAt has come.
+// listenEarly makes a link's port capture adverts ahead of the firewall for each router whose next advert is overdue
+// (see earlyAt).
 func (l *loop) listenEarly(now time.Time, lnk *link) {
 	for _, r := range lnk.routers {
 		if r == nil || r.machine == nil {
@@ -82,7 +84,8 @@ func (l *loop) listenEarly(now time.Time, lnk *link) {
 	lnk.updateFilter()
 }
 
-// recordArrival records whether a valid advert has passed the firewall.
+// recordArrival records whether a valid advert passed the firewall or was only captured ahead of it. The former stops
+// the capturing. If only the latter happens for blockedAfter, the router reports Blocked.In.
 func (l *loop) recordArrival(now time.Time, r *router, d *Datagram) {
 	blocked := r.blocked
 	switch {
@@ -104,7 +107,7 @@ func (l *loop) recordArrival(now time.Time, r *router, d *Datagram) {
 	l.setBlocked(r, blocked)
 }
 
-// forgetArrival withdraws the report that the firewall drops incoming adverts, once no more adverts arrive.
+// forgetArrival clears r's Blocked.In once no advert has arrived for three intervals, not even ahead of the firewall.
 func (l *loop) forgetArrival(now time.Time, r *router) {
 	silent := now.Sub(r.heard.at) > 3*r.heard.Interval
 	if silent && !r.arrival.droppedSince.IsZero() {

@@ -3,27 +3,28 @@ package vrrp
 import "time"
 
 const (
-	// foreseeAhead is how long before a likely takeover the callback runs. It is long enough for sleeping processes to
-	// warm up, and too short for them to cool down again. If the master is running, its next advert arrives long
-	// before the callback is due.
+	// foreseeAhead is how long before a likely takeover the Speaker.Foresee callback runs. It's long enough for
+	// sleeping processes to warm up, and too short for them to cool down again. If the master is running, its next
+	// advert arrives long before the callback is due.
 	foreseeAhead = 5 * time.Millisecond
-	// foreseeEvery is the shortest time between two calls of the callback, because many routers might take over one
-	// after the other.
+	// foreseeEvery is the shortest time between two calls to the Speaker.Foresee callback, because many routers might
+	// take over one after the other.
 	foreseeEvery = time.Second
 )
 
-// Foresee makes Run call fn a few milliseconds before a likely takeover, so that the
-// processes that set up the addresses can warm up. The takeover does not happen if a master
-// is heard in time. fn must not block.
+// Foresee makes Run call fn a few milliseconds before a likely takeover, so that the processes that set up the VIPs can
+// warm up. fn receives the expected transition. The takeover does not happen if a master is heard in time. fn must not
+// block.
 func (s *Speaker) Foresee(fn func(Transition)) {
 	s.post(func(_ time.Time, l *loop) { l.foresee = fn })
 }
 
-// nextWakeup returns when the loop has to run next: for the first timer, or shortly before a takeover. If a takeover
-// is already that close, nextWakeup calls the callback of Speaker.Foresee. There must be at least one timer.
+// nextWakeup returns when the loop has to run next, which is when the earliest router timer expires, or foreseeAhead
+// before a likely takeover. If a takeover is already that close, it calls the Speaker.Foresee callback. l.timers must
+// not be empty.
 func (l *loop) nextWakeup(now time.Time) time.Time {
 	r := l.timers[0].Item
-	if r.Due.Before(r.deadline) { // the router is due to start listening early, see earlyAt
+	if r.Due.Before(r.deadline) { // it's only due to start listening ahead of the firewall; see earlyAt
 		return r.Due
 	}
 	if l.foresee == nil || r.state() != Backup {

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// SyncGroup makes virtual routers change their state together, so that one node is master
-// of all of them.
+// SyncGroup makes virtual routers change state together, so that one node is master of all of them.
 //
 //   - They take over together: a backup whose master is silent waits until no member hears
 //     a master. If only one member is cut off from the master, no member changes its role.
@@ -17,8 +16,8 @@ import (
 //     addresses decides. Another member yields by itself only while the leader hears no
 //     second master. Otherwise each node could win with one member, and both would yield.
 //
-// A SyncGroup holds no state except its members; its decisions are events for them. It is
-// not safe for concurrent use.
+// A SyncGroup has no state besides its members. After a member has handled an event or its timer, call
+// [SyncGroup.Moves] and pass the resulting events to the members. It isn't safe for concurrent use.
 type SyncGroup struct{ members []*Machine }
 
 // NewSyncGroup makes a group of Machines. The first one leads. Machines that were in
@@ -30,11 +29,12 @@ func NewSyncGroup(members ...*Machine) *SyncGroup {
 	return &SyncGroup{members: members}
 }
 
-// leads reports whether the machine decides for itself: it leads a group or has none.
+// leads reports whether m leads its sync group or isn't in one. Either way, it decides for itself whether to give way
+// to another master.
 func (m *Machine) leads() bool { return m.leader == nil || m.leader == m }
 
-// leaveGroup removes a machine from its group. If it was waiting only for the other members, its timer
-// expires now.
+// leaveGroup takes m out of its sync group. If it was a backup that was only waiting for the other members, its timer
+// expires now so that it takes over.
 func (m *Machine) leaveGroup(now time.Time) {
 	m.leader = nil
 	if m.asBackup.ready {
@@ -43,14 +43,14 @@ func (m *Machine) leaveGroup(now time.Time) {
 	}
 }
 
-// Move is an event for a member of a group.
+// Move is an event that the caller of SyncGroup.Moves must pass to Member's Step method.
 type Move struct {
 	Member *Machine
 	Event  Event
 }
 
-// Moves returns the events that the members must handle after the given member has handled an event or its timer. The
-// parameter from is that member's previous state.
+// Moves returns the events that keep the group in step after member has handled an event or its timer. from is the
+// state that member was in before.
 func (g *SyncGroup) Moves(member *Machine, from State) []Move {
 	var moves []Move
 	move := func(m *Machine, kind EventKind, reason Reason) {
@@ -108,7 +108,8 @@ func (g *SyncGroup) hasMemberIn(state State) bool {
 	return slices.ContainsFunc(g.members, func(m *Machine) bool { return m.state == state })
 }
 
-// ready reports whether no member hears a master, so that the group may take over.
+// ready reports whether the group may take over, which is when every member is either master already or has stopped
+// waiting for its master.
 func (g *SyncGroup) ready() bool {
 	for _, m := range g.members {
 		if !m.asBackup.ready && m.state != Master {
@@ -118,7 +119,8 @@ func (g *SyncGroup) ready() bool {
 	return true
 }
 
-// awaitGroup ends a member's own wait. The member takes over as soon as the group is ready.
+// awaitGroup stops a backup's timer and marks it as ready to take over. It becomes master once the rest of its sync
+// group is ready too.
 func (m *Machine) awaitGroup() {
 	m.asBackup.ready = true
 	m.deadline = time.Time{}
@@ -152,9 +154,9 @@ func (m *Machine) yieldWithGroup(now time.Time, reason Reason) {
 	m.enterBackup(now, reason)
 }
 
-// mayYield reports whether a master that heard a better one may yield. The leader always may. Any other member first
-// gives its leader one interval to decide. That interval starts again if the leader has just won against a worse
-// master, because the other node's group is then about to become backup.
+// mayYield reports whether a master that has heard a better master may give way now. It always may if it leads its sync
+// group or isn't in one. Any other member first gives its leader one interval to decide. That interval restarts if the
+// leader has just won against a worse master, because the other node's group is then about to become backup.
 func (m *Machine) mayYield(now time.Time, rivalInterval time.Duration) bool {
 	if m.leads() {
 		return true

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// An advert can end with a trailer, which proves that the sender knows a key
-// (draft-cassen-vrrp-auth-hmac, in the form of keepalived 2.4.2):
+// A signed advert ends with a trailer that proves that the sender knows a shared key (draft-cassen-vrrp-auth-hmac, as
+// implemented by keepalived 2.4.2):
 //
 //	 0                   1                   2                   3
 //	 0 1 2 3 4 5 6 7 8 9 0 1 2 3 4 5 6 7 8 9 0 1 2 3 4 5 6 7 8 9 0 1
@@ -29,7 +29,7 @@ const (
 	schemeHMAC = 1
 )
 
-// Offsets of the fields in a trailer.
+// Offsets of the fields in an HMAC trailer.
 const (
 	trailerScheme   = 0
 	trailerKeyID    = 1
@@ -38,8 +38,8 @@ const (
 	trailerMAC      = trailerLen - macLen
 )
 
-// HMACMode is what a router does with signed and unsigned adverts. To introduce signatures without an interruption,
-// go through the modes in the order below. Set each mode on all nodes before you go on to the next.
+// HMACMode says whether a router signs its adverts and whether it requires signatures. To turn on signing without an
+// outage, go through the modes in the order below. Set each mode on all nodes before you go on to the next.
 type HMACMode string
 
 const (
@@ -51,17 +51,18 @@ const (
 	HMACEnforce HMACMode = "enforce"
 )
 
-// HMAC configures the signatures of adverts.
+// HMAC configures how a router signs its adverts and verifies those of other nodes, in keepalived's auth_hmac format.
 type HMAC struct {
 	Mode HMACMode `json:"mode"`
-	// Keys are the accepted keys. The first one signs. Keys that replace each other may have the same number.
+	// Keys are the accepted keys. The first one is used for signing. An old key and its replacement may have the same
+	// ID.
 	Keys []HMACKey `json:"keys"`
 }
 
-// HMACKey is a key with its number. The trailer carries the number in clear text.
+// HMACKey is a shared secret for signing adverts. Each signed advert carries the key's ID in clear text.
 type HMACKey struct {
 	ID     uint8  `json:"id"`     // 1..255
-	Secret []byte `json:"secret"` // 32 to 64 octets
+	Secret []byte `json:"secret"` // 32 to 64 bytes
 }
 
 func (h *HMAC) validate() error {
@@ -84,13 +85,13 @@ func (h *HMAC) validate() error {
 	return nil
 }
 
-// signs reports whether adverts are sent with a trailer.
+// signs reports whether the router signs the adverts that it sends. h may be nil.
 func (h *HMAC) signs() bool { return h != nil && h.Mode != HMACReceive }
 
-// enforced reports whether adverts without a valid trailer are dropped.
+// enforced reports whether the router drops adverts that lack a valid signature. h may be nil.
 func (h *HMAC) enforced() bool { return h != nil && h.Mode == HMACEnforce }
 
-// sign returns a copy of an advert with a trailer.
+// sign returns a copy of advert with an HMAC trailer appended, using the first key and the given sequence number.
 func (h *HMAC) sign(advert []byte, source, destination netip.Addr, number uint64) []byte {
 	key := &h.Keys[0]
 	b := make([]byte, 0, len(advert)+trailerLen)
@@ -106,7 +107,8 @@ func (h *HMAC) sign(advert []byte, source, destination netip.Addr, number uint64
 	return b
 }
 
-// mac computes the HMAC of a trailer. b holds the whole message up to the HMAC.
+// mac computes the truncated HMAC-SHA256 for an advert from source. b is the whole message, including the trailer up to
+// the HMAC field.
 func (k *HMACKey) mac(b []byte, source netip.Addr) []byte {
 	var address [16]byte // an IPv4 address is followed by zeros
 	copy(address[:], source.AsSlice())
@@ -122,7 +124,8 @@ func (k *HMACKey) mac(b []byte, source netip.Addr) []byte {
 	return h.Sum(nil)[:macLen]
 }
 
-// authenticate checks the trailer of an advert and returns its sequence number. The trailer begins at b[end].
+// authenticate verifies the HMAC trailer that starts at b[end]. It returns the advert's sequence number and Accepted,
+// or 0 and the check that failed.
 func (h *HMAC) authenticate(b []byte, end int, source netip.Addr) (number uint64, reason DropReason) {
 	trailer := b[end:]
 	if len(trailer) == 0 {
@@ -134,7 +137,7 @@ func (h *HMAC) authenticate(b []byte, end int, source netip.Addr) (number uint64
 	}
 
 	signed := b[:len(b)-macLen]
-	reason = DropKey // unless a key has the number in the trailer
+	reason = DropKey // unless a key has the ID in the trailer
 	for i := range h.Keys {
 		key := &h.Keys[i]
 		if key.ID != trailer[trailerKeyID] {
@@ -152,17 +155,18 @@ func (h *HMAC) authenticate(b []byte, end int, source netip.Addr) (number uint64
 // 1/65536 second. The last 16 bits are a counter, which is 0 unless two adverts would get the same number or the
 // clock went back.
 
-// numberAt returns the sequence number for a time.
+// numberAt returns the HMAC sequence number that encodes t, with a counter of 0.
 func numberAt(t time.Time) uint64 {
 	seconds := uint32(t.Unix())
 	fraction := uint64(t.Nanosecond()) * 65536 / uint64(time.Second)
 	return uint64(seconds)<<32 | fraction<<16
 }
 
-// isNewer reports whether number a comes after number b. The two numbers might encode the same nanosecond.
+// isNewer reports whether sequence number a comes after b. The two numbers might encode the same nanosecond.
 func isNewer(a, b uint64) bool { return int64(a-b) > 0 } // the numbers overflow in 2106
 
-// timeAhead returns the time encoded in number a minus the time encoded in number b.
+// timeAhead returns how far the time encoded in sequence number a is ahead of the one in b. It's negative if a is
+// behind.
 func timeAhead(a, b uint64) time.Duration {
 	difference := int64(a - b)
 	seconds := difference >> 32

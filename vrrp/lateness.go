@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// latenessBounds are the upper bounds of the buckets of Lateness.
+// latenessBounds are the upper bounds of the buckets in the Lateness histogram.
 var latenessBounds = [...]time.Duration{
 	100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
 	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond,
@@ -17,8 +17,8 @@ var latenessBounds = [...]time.Duration{
 // not modify the slice.
 func LatenessBounds() []time.Duration { return latenessBounds[:] }
 
-// Lateness is a histogram of the delays between the time when an advert was due and the time
-// when it was sent, for all routers of a Speaker.
+// Lateness is a histogram of how long after their due time adverts were sent, across all of a Speaker's routers. Sum,
+// Max and Last are the total, longest and most recent delay.
 type Lateness struct {
 	// Buckets counts adverts by delay. Bucket i counts the delays that are above bound i-1 and at most bound i. The
 	// last bucket counts the delays above all bounds.
@@ -28,6 +28,7 @@ type Lateness struct {
 	Last    time.Duration                   `json:"last"`
 }
 
+// add counts one advert that was sent with the given delay.
 func (l *Lateness) add(late time.Duration) {
 	i, _ := slices.BinarySearch(latenessBounds[:], late)
 	l.Buckets[i]++

@@ -9,13 +9,15 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// group holds the routers with the same RouterConfig.Group. The first one leads.
+// group is a sync group as the loop sees it: the routers that have the same RouterConfig.Group, sorted by name. The
+// first one leads.
 type group struct {
 	routers   []*router
-	syncGroup *SyncGroup // holds the machines of those routers that have one
+	syncGroup *SyncGroup // made of the routers that already have a Machine
 }
 
-// regroup rebuilds the groups from the configuration. The routers keep their state.
+// regroup rebuilds the sync groups from the routers' configs, leaving out routers that are being removed. The routers
+// keep their state.
 func (l *loop) regroup() {
 	clear(l.groups)
 	for _, name := range slices.Sorted(maps.Keys(l.routers)) {
@@ -35,7 +37,8 @@ func (l *loop) regroup() {
 	}
 }
 
-// releaseWaiting lets backups take over that were waiting only for a former member of their group.
+// releaseWaiting runs after the sync groups have been rebuilt. It allows backups to take over if they were only waiting
+// for a router that's no longer in the same group.
 func (l *loop) releaseWaiting(now time.Time) {
 	for _, r := range l.routers {
 		if r.machine == nil {
@@ -52,7 +55,7 @@ func (l *loop) releaseWaiting(now time.Time) {
 	}
 }
 
-// bind rebuilds the SyncGroup from the members that have a machine.
+// bind rebuilds g.syncGroup from the members that already have a Machine.
 func (g *group) bind() {
 	var machines []*Machine
 	for _, r := range g.routers {
@@ -63,7 +66,8 @@ func (g *group) bind() {
 	g.syncGroup = NewSyncGroup(machines...)
 }
 
-// canRun reports whether a router may take part in the election.
+// canRun reports whether a router may take part in the election: its config is valid, it's eligible, and its link is
+// usable.
 func (r *router) canRun() bool {
 	return r.configProblem == "" && r.cfg.Ineligible == "" && r.usable
 }
@@ -91,8 +95,8 @@ func (g *group) problemOf(r *router) string {
 	return ""
 }
 
-// startGroup starts the members of r's group once all of them can run and no handover is in
-// progress. The given reason applies only to r.
+// startGroup starts the members of r's sync group, provided that all of them can run and none is still handing over. r
+// starts with the given reason, and the others with ReasonGroupFit.
 func (l *loop) startGroup(now time.Time, r *router, reason Reason) {
 	g := r.group
 	for _, m := range g.routers {
@@ -122,8 +126,8 @@ func (l *loop) startGroup(now time.Time, r *router, reason Reason) {
 	}
 }
 
-// reportGroupObstacle reports that the new members of a group cannot run because the given member cannot. It reports
-// nothing if that member is only waiting for its first check.
+// reportGroupObstacle reports ReasonGroupFault for the members of a sync group that have never started, because the
+// member other can't run. It reports nothing if other is only waiting for its first check.
 func (l *loop) reportGroupObstacle(now time.Time, other *router) {
 	ruledOut := other.cfg.Ineligible != "" && other.cfg.Ineligible != ReasonWaiting
 	if other.obstacle == "" && !ruledOut {
@@ -136,7 +140,8 @@ func (l *loop) reportGroupObstacle(now time.Time, other *router) {
 	}
 }
 
-// restartGroups starts the groups that waited for the end of a handover.
+// restartGroups tries to start each sync group that has a member in Init, since it may have been waiting for a handover
+// to end.
 func (l *loop) restartGroups(now time.Time) {
 	inInit := func(r *router) bool { return r.state() == Init }
 	for _, name := range slices.Sorted(maps.Keys(l.groups)) {
@@ -147,7 +152,8 @@ func (l *loop) restartGroups(now time.Time) {
 	}
 }
 
-// moveGroup hands the members of r's group the events that follow from r's change of state, see SyncGroup.Moves.
+// moveGroup makes the rest of r's sync group follow r, which was in the state from before its last event; see
+// SyncGroup.Moves.
 func (l *loop) moveGroup(now time.Time, r *router, from State) {
 	g := r.group
 	for _, move := range g.syncGroup.Moves(r.machine, from) {

@@ -6,15 +6,17 @@ import (
 	"time"
 )
 
-// Routers that advertise together also take over together, and a backup needs time for each of their addresses. So a
-// speaker with very many routers sends their adverts in several batches, evenly spread over the interval.
+// Routers that advertise together also take over together, and the backup needs time to set up each of their VIPs. So a
+// Speaker with a large number of routers sends their adverts in several batches, evenly spread over the interval.
 const (
-	// minBatch is the number of routers for which a further batch is worth its wake-ups.
-	minBatch   = 128
+	// minBatch is the minimum number of routers per batch of adverts. A smaller batch isn't worth the extra wake-ups.
+	minBatch = 128
+	// maxBatches is the maximum number of batches per interval.
 	maxBatches = 8
 )
 
-// spread assigns the routers to batches of about the same size. A sync group stays in one batch.
+// spread divides the routers into batches of about the same size, which send their adverts at different points in the
+// interval. A sync group stays in one batch.
 func (l *loop) spread() {
 	l.batches = min(len(l.routers)/minBatch, maxBatches)
 	assigned := make(map[*router]bool, len(l.routers))
@@ -35,7 +37,8 @@ func (l *loop) spread() {
 	}
 }
 
-// alignWithBatch lets a master that has just sent an advert send the next one with its batch.
+// alignWithBatch reschedules the next advert of a master that has just sent one, so that it goes out with the rest of
+// the batch that spread assigned it to.
 func (l *loop) alignWithBatch(r *router) {
 	if l.batches < 2 {
 		return
@@ -44,8 +47,8 @@ func (l *loop) alignWithBatch(r *router) {
 	r.machine.alignAdvert(l.origin.Add(offset))
 }
 
-// alignAdvert brings the next advert of a master forward, to a whole number of intervals after a time. It does nothing
-// if that is too soon after the last advert; the one after it can then be aligned.
+// alignAdvert brings a master's next advert forward to a whole number of intervals after origin. It does nothing if
+// that would be too soon after the last advert; the following advert can be aligned instead.
 func (m *Machine) alignAdvert(origin time.Time) {
 	if m.state != Master || m.deadline.Before(origin) {
 		return

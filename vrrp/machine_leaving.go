@@ -7,12 +7,12 @@ import (
 
 // leavingMemory is what a router remembers in state Leaving.
 type leavingMemory struct {
-	rejoins   bool // becomes backup afterwards, or master again if there is no successor
-	successor bool // a successor was heard
+	rejoins   bool // it becomes a backup afterward (or master, if there's no successor) instead of going to Init
+	successor bool // another router has advertised as master
 	outranked bool // the successor has a higher priority
 }
 
-// enterLeaving resigns and waits for a successor.
+// enterLeaving moves to Leaving: it resigns with a priority-0 advert, and waits up to HandoverBound for a successor.
 func (m *Machine) enterLeaving(now time.Time, reason Reason, fresh leavingMemory) {
 	// "Cancel the Adver_Timer; Send an ADVERTISEMENT with Priority = 0"
 	// (RFC 9568, section 6.4.3)
@@ -22,7 +22,8 @@ func (m *Machine) enterLeaving(now time.Time, reason Reason, fresh leavingMemory
 	m.enter(now, Leaving, reason, memory{asLeaving: fresh})
 }
 
-// receiveAsLeaving waits for the first advert of a successor.
+// receiveAsLeaving handles an advert in state Leaving. Unless its priority is 0, the sender is the successor, and the
+// first such advert cuts the remaining wait to handoverOverlap.
 func (m *Machine) receiveAsLeaving(now time.Time, from netip.Addr, p *Packet) {
 	if p.Priority == 0 {
 		return
@@ -40,12 +41,13 @@ func (m *Machine) receiveAsLeaving(now time.Time, from netip.Addr, p *Packet) {
 	}
 }
 
-// leavesWithoutSuccessor reports whether the router is leaving the election, and has heard no successor yet.
+// leavesWithoutSuccessor reports whether the router is in Leaving on its way to Init, and hasn't heard a successor yet.
 func (m *Machine) leavesWithoutSuccessor() bool {
 	return m.state == Leaving && !m.asLeaving.rejoins && !m.asLeaving.successor
 }
 
-// endLeaving handles the expiry of the timer in state Leaving.
+// endLeaving handles the timer's expiry in state Leaving. A router that's stopping goes to Init. One that handed over
+// on request becomes a backup, or master again if it heard no successor.
 func (m *Machine) endLeaving(now time.Time) {
 	reason := ReasonHandoverTimeout
 	if m.asLeaving.successor {

@@ -9,14 +9,14 @@ import (
 type masterMemory struct {
 	displaced     netip.Addr // the silent master that it took over from; zero if there was none
 	rivalAt       time.Time  // when a second master was last reported; zero if none was
-	assertedAt    time.Time  // last time that it stayed master against a second one
-	contestedAt   time.Time  // when a better master was heard while the group's leader had not decided
-	withBetter    contest    // since when it hears a better master, see holdsOut
-	withDisplaced contest    // since when it hears the displaced master again, see givesBack
+	assertedAt    time.Time  // when it last kept its role against a second master
+	contestedAt   time.Time  // when it first heard a better master and began waiting for its group's leader
+	withBetter    contest    // how long it has been hearing a better master; see holdsOut
+	withDisplaced contest    // how long it has been hearing the displaced master again; see givesBack
 }
 
-// enterMaster advertises first and then reports the transition, so that the advert is on
-// the wire before the caller sets up the addresses.
+// enterMaster moves to Master. It advertises before it reports the transition, so that the advert is on the wire before
+// the caller sets up the VIPs. displaced is the previous master, or zero if there was none or it resigned.
 func (m *Machine) enterMaster(now time.Time, reason Reason, displaced netip.Addr) {
 	m.master = m.source
 	m.masterInterval = m.cfg.Interval
@@ -42,8 +42,8 @@ func (m *Machine) advertiseOnTime(now time.Time) {
 	}
 }
 
-// joinSlack is how early an advert may be sent so that it joins the adverts of other routers. The slack is a small
-// part of the interval, and no more than a usual network delay.
+// joinSlack returns how early an advert may be sent so that it can go out in one batch with other routers' adverts.
+// It's a small fraction of the interval, and no more than a typical network delay.
 func joinSlack(interval time.Duration) time.Duration { return min(interval/32, 10*time.Millisecond) }
 
 // Join sends a master's next advert now if it is nearly due. Routers that became master
@@ -63,7 +63,8 @@ func (m *Machine) Join(now time.Time) []Action {
 	return m.actions
 }
 
-// answer advertises at once, or as soon as answerSpacing allows.
+// answer makes a master reply to another router with an extra advert, either immediately or as soon as answerSpacing
+// has passed since the last one.
 func (m *Machine) answer(now time.Time) {
 	earliest := m.sentAt.Add(answerSpacing)
 	if now.Before(earliest) {
@@ -75,8 +76,8 @@ func (m *Machine) answer(now time.Time) {
 	m.advertise(now)
 }
 
-// receiveAsMaster is RFC 9568, section 6.4.3, with exceptions for sync groups (mayYield)
-// and for masters that do not preempt (holdsOut, givesBack).
+// receiveAsMaster handles an advert in state Master. It follows RFC 9568, section 6.4.3, with exceptions for sync
+// groups (mayYield) and for masters that don't preempt (holdsOut, givesBack).
 func (m *Machine) receiveAsMaster(now time.Time, from netip.Addr, p *Packet) {
 	// "If the Priority in the ADVERTISEMENT is 0, then: Send an ADVERTISEMENT;
 	// Reset the Adver_Timer to Advertisement_Interval."
@@ -98,7 +99,7 @@ func (m *Machine) receiveAsMaster(now time.Time, from netip.Addr, p *Packet) {
 	case better && !m.mayYield(now, p.Interval):
 		// The leader of the sync group decides. Until then the regular adverts are enough.
 	case better && m.holdsOut(now, from, p):
-		// Send no extra advert: the other master would answer each one at once.
+		// Send no extra advert: the other master would answer each one immediately.
 		m.asMaster.assertedAt = now
 		m.reportRival(now, from, p.Interval/4)
 	case higher:
@@ -117,7 +118,8 @@ func (m *Machine) receiveAsMaster(now time.Time, from netip.Addr, p *Packet) {
 	}
 }
 
-// reportRival reports a second master. The parameter spacing is the minimum time between two reports.
+// reportRival reports a second master as a ReasonRival transition, unless the last such report was less than spacing
+// ago.
 func (m *Machine) reportRival(now time.Time, rival netip.Addr, spacing time.Duration) {
 	lastReport := m.asMaster.rivalAt
 	if lastReport.IsZero() || now.Sub(lastReport) >= spacing {
@@ -126,8 +128,9 @@ func (m *Machine) reportRival(now time.Time, rival netip.Addr, spacing time.Dura
 	}
 }
 
-// yield sends a last advert and gives way to a better master. Hosts might have learned our MAC address while both
-// routers were master. The last advert tells the other master that it had a rival and must repeat its announcements.
+// yield sends a last advert and becomes a backup of the master at the address to. Hosts might have learned our MAC
+// address while both routers were master. The last advert tells the other master that it had a rival and must repeat
+// its announcements.
 func (m *Machine) yield(now time.Time, to netip.Addr, interval time.Duration, reason Reason) {
 	m.advertise(now)
 	m.master = to
@@ -135,8 +138,9 @@ func (m *Machine) yield(now time.Time, to netip.Addr, interval time.Duration, re
 	m.enterBackup(now, reason)
 }
 
-// yieldIfStalled turns a master into a backup if it was silent for longer than a backup waits,
-// because another router has taken over by now. The address owner stays master, because it wins in any case.
+// yieldIfStalled turns a master into a backup if it hasn't sent an advert for longer than a backup waits
+// (RouterConfig.Patience), because another router will have taken over by now. The address owner stays master, because
+// it would win anyway.
 func (m *Machine) yieldIfStalled(now time.Time) {
 	if m.state != Master || m.cfg.Priority == OwnerPriority {
 		return

@@ -15,34 +15,34 @@ const (
 	MaxDatagram6 = headerLen + 16*MaxAddresses + trailerLen
 )
 
-// ErrNoSource is returned by Port.Source if the interface has only virtual addresses, or none.
+// ErrNoSource means that an interface has no address to send adverts from, because it has only VIPs or no addresses at
+// all. Errors from Port.Source wrap it.
 var ErrNoSource = errors.New("no non-virtual address to send from")
 
-// ErrSourcePending is returned instead of ErrNoSource while the kernel is still checking an IPv6
-// address for duplicates.
+// ErrSourcePending is a more specific ErrNoSource, returned while the kernel is still checking an IPv6 address for
+// duplicates.
 var ErrSourcePending = fmt.Errorf("%w yet: the kernel is still looking for duplicates of it", ErrNoSource)
 
 // ErrNoCarrier is wrapped by errors about an interface that exists, but is down or has no
 // carrier.
 var ErrNoCarrier = errors.New("no carrier")
 
-// ErrFirewall is wrapped by errors of Port.Send and Port.SendTo if the firewall of this host
-// drops the message.
+// ErrFirewall is wrapped by errors of Port.Send and Port.SendTo if this host's firewall drops the message.
 var ErrFirewall = errors.New("the firewall of this host drops sent adverts")
 
-// Network provides the interfaces and the timer of this node. Package vrrpsock implements it
-// for Linux.
+// Network gives a Speaker access to this node's interfaces and to a timer. Package vrrpsock implements it for Linux,
+// and package vrrptest in memory.
 type Network interface {
 	// Open opens an interface for IPv4. It fails if the interface does not exist or is down;
 	// the Speaker tries again later.
 	Open(ifname string) (Port, error)
 	// Open6 is like Open, for IPv6.
 	Open6(ifname string) (Port, error)
-	// Timer returns the most precise timer of this node.
+	// Timer returns the most precise timer that this node has.
 	Timer() Timer
 }
 
-// Open opens the interface of a router, for the router's family.
+// Open opens a Port on cfg's interface, for cfg's IP family.
 func Open(net Network, cfg *RouterConfig) (Port, error) {
 	if cfg.Family() == IPv6 {
 		return net.Open6(cfg.Interface)
@@ -66,17 +66,17 @@ type Port interface {
 	// Wait returns when Receive has packets or an error to return. It returns net.ErrClosed
 	// after Close.
 	Wait() error
-	// Receive stores the packets that have arrived in the slice into, and returns their number. It never blocks. Each
+	// Receive fills into with the packets that have arrived, and returns how many it stored. It never blocks. Each
 	// datagram's Payload points into its Buffer. Receive returns net.ErrClosed after Close.
 	Receive(into []Datagram) (int, error)
 	// Listen limits the received packets to these VRIDs, as far as the port can do that.
 	// Messages that are too short to have a VRID count as VRID 0.
 	Listen(vrids VRIDs) error
+	// Close closes the port and unblocks Wait.
 	Close() error
 }
 
-// EarlyPort is implemented by Ports that can receive packets before the firewall of this host
-// drops them.
+// EarlyPort is implemented by Ports that can receive packets before this host's firewall drops them.
 type EarlyPort interface {
 	Port
 	// ListenEarly makes Receive also return the packets of these VRIDs as they arrive at the
@@ -84,22 +84,23 @@ type EarlyPort interface {
 	ListenEarly(vrids VRIDs) error
 }
 
-// PausablePort is an EarlyPort that slows down the other packets of its interface once it has listened early.
+// PausablePort is an EarlyPort that slows down all other traffic on its interface once ListenEarly has been used, and
+// that can be paused to avoid this cost.
 type PausablePort interface {
 	EarlyPort
-	// PauseEarly ends that cost and the listening, until the next call of ListenEarly. Both this call and that one
-	// may take tens of milliseconds.
+	// PauseEarly stops receiving packets ahead of the firewall, and removes the cost to other traffic, until the next
+	// ListenEarly. Both calls may take tens of milliseconds.
 	PauseEarly() error
 }
 
-// Outgoing is a message and its destination.
+// Outgoing is an encoded VRRP message and where to send it.
 type Outgoing struct {
 	To      netip.Addr // zero means the family's multicast group
 	Via     string     // for multicast: see RouterConfig.Via
 	Message []byte     // must not be modified
 }
 
-// Datagram is one received packet of protocol 112.
+// Datagram is one received IP packet with VRRP's protocol number, 112. Its payload hasn't been checked yet.
 type Datagram struct {
 	Source      netip.Addr // without zone
 	Destination netip.Addr
@@ -109,8 +110,8 @@ type Datagram struct {
 	Buffer      []byte // provided by the caller of Receive, see Datagrams
 }
 
-// Datagrams returns n Datagrams with buffers for the longest message of either family. Each buffer has one extra
-// octet, so that a message that is too long can be detected.
+// Datagrams returns n Datagrams with buffers for the longest message of either family. Each buffer has one extra byte,
+// so that a message that is too long can be detected.
 func Datagrams(n int) []Datagram {
 	const size = max(MaxDatagram, MaxDatagram6) + 1
 	all := make([]Datagram, n)

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 )
 
-// adverts encodes the adverts of a valid configuration with the given priority:
-// one to the group, or one to each peer except this node.
+// adverts encodes a router's adverts with the given priority: one for the multicast group, or one for each peer other
+// than this node. cfg must be valid.
 func adverts(cfg *RouterConfig, source netip.Addr, priority uint8) ([]Outgoing, error) {
 	if len(cfg.Peers) == 0 {
 		message, err := advert(cfg, source, cfg.Family().Group(), priority)
@@ -26,6 +26,7 @@ func adverts(cfg *RouterConfig, source netip.Addr, priority uint8) ([]Outgoing, 
 	return all, nil
 }
 
+// advert encodes a single unsigned advert from source to destination, with the given priority instead of cfg's.
 func advert(cfg *RouterConfig, source, destination netip.Addr, priority uint8) ([]byte, error) {
 	p := Packet{
 		Version:        cfg.Version,
@@ -41,8 +42,8 @@ func advert(cfg *RouterConfig, source, destination netip.Addr, priority uint8) (
 	return p.Append(buffer, source, destination)
 }
 
-// Resign sends adverts with priority 0 to the group or to all peers. It is for a router whose
-// process died as master; a Speaker resigns by itself.
+// Resign sends unsigned adverts with priority 0 to the multicast group or to all peers, so that a backup takes over
+// quickly. Use it on behalf of a router whose process died while it was master. A running Speaker sends these itself.
 func Resign(p Port, cfg *RouterConfig, source netip.Addr) error {
 	if err := cfg.Validate(); err != nil {
 		return err

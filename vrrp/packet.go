@@ -31,12 +31,11 @@ const (
 	checksumStart  = 6
 )
 
-// versionOf and typeOf return the two halves of the first octet of a message.
+// versionOf and typeOf return the two halves of the first byte of a message.
 func versionOf(message []byte) uint8 { return message[0] >> 4 }
 func typeOf(message []byte) uint8    { return message[0] & 0xf }
 
-// Packet is an ADVERTISEMENT of VRRPv3 (RFC 9568, section 5) or VRRPv2 (RFC 3768,
-// section 5).
+// Packet is a decoded advert: an ADVERTISEMENT message of VRRPv3 (RFC 9568, section 5) or VRRPv2 (RFC 3768, section 5).
 //
 //	 0                   1                   2                   3
 //	 0 1 2 3 4 5 6 7 8 9 0 1 2 3 4 5 6 7 8 9 0 1 2 3 4 5 6 7 8 9 0 1
@@ -48,8 +47,8 @@ func typeOf(message []byte) uint8    { return message[0] & 0xf }
 //	|                       IPvX Address(es)                        |
 //	+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
 //
-// In version 2 the fifth octet is Auth Type and the sixth the interval in seconds,
-// and 8 octets of authentication data follow the addresses.
+// In version 2 the fifth byte is Auth Type and the sixth the interval in seconds, and 8 bytes of authentication data
+// follow the addresses.
 type Packet struct {
 	Version  uint8 // 2 or 3; Append also takes 0 for 3
 	VRID     uint8
@@ -57,19 +56,19 @@ type Packet struct {
 	// Interval is Max Advertise Interval, 10 ms..40.95 s in steps of 10 ms; in
 	// version 2 the Advertisement Interval, 1..255 s in steps of 1 s.
 	Interval  time.Duration
-	Addresses []netip.Addr // of the family that carries the packet
+	Addresses []netip.Addr // the VIPs, of the same family as the IP packet
 	// Checksum is the form of the checksum in version 3 over IPv4. Parse leaves it empty for
 	// other packets.
 	Checksum Checksum
-	// Authentication is the simple-text password of version 2, at most 8 octets. Parse leaves
-	// it empty: ParseFor compares it with the configured one.
+	// Authentication is the simple-text password of version 2, at most 8 bytes. Parse leaves it empty: ParseFor
+	// compares it with the configured one.
 	Authentication string
-	// number is the sequence number of a signed packet; zero if it is not signed.
+	// number is the HMAC sequence number of a signed advert, or zero if it isn't signed.
 	number uint64
-	// key is the number of the key of a signed packet; zero if it is not signed.
+	// key is the HMACKey.ID of the key that signed the advert, or zero if it isn't signed.
 	key uint8
-	// signatureFailure is the reason why an advert failed the signature check, or Accepted if it did not fail. It is
-	// for routers that accept such adverts anyway.
+	// signatureFailure says why the advert failed the signature check, or is Accepted if it didn't. It lets a router
+	// that doesn't enforce signatures report the failure while still accepting the advert.
 	signatureFailure DropReason
 }
 

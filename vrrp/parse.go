@@ -9,11 +9,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
-// Parse decodes a datagram into p, reusing p.Addresses. It makes the receive checks of a version 3 multicast router.
-// It returns Accepted or the first check that failed. After a failure the content of p is undefined.
+// Parse decodes a datagram into p, reusing p.Addresses, and applies the receive checks of a version 3 multicast router.
+// It returns Accepted or the first check that failed. After a failure, the contents of p are undefined.
 func (p *Packet) Parse(d *Datagram) DropReason { return p.ParseFor(&RouterConfig{}, d) }
 
-// ParseFor is like Parse, with the receive checks of a router with this configuration.
+// ParseFor is like Parse, but applies the receive checks that cfg calls for, including its version, peers, password and
+// HMAC keys.
 func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 	family := FamilyOf(d.Source)
 	if !isPlainPair(d.Source, d.Destination) {
@@ -101,7 +102,8 @@ func (p *Packet) ParseFor(cfg *RouterConfig, d *Datagram) DropReason {
 	return Accepted
 }
 
-// layout computes from a message's header where the addresses end, and how long the message is without a trailer.
+// layout uses a message's header to compute the offset at which its addresses end, and its length without an HMAC
+// trailer.
 func layout(header []byte, family Family) (end, length int) {
 	count := int(header[countStart])
 	end = headerLen + count*family.addressLen()
@@ -111,7 +113,7 @@ func layout(header []byte, family Family) (end, length int) {
 	return end, end
 }
 
-// appendAddresses reads the addresses in a message.
+// appendAddresses decodes b as a sequence of addresses of the given family, and appends them to all.
 func appendAddresses(all []netip.Addr, b []byte, family Family) []netip.Addr {
 	size := family.addressLen()
 	for len(b) >= size {
@@ -151,8 +153,8 @@ func checkChecksum(version uint8, family Family, d *Datagram, b []byte) (Checksu
 // isCorrect reports whether a sum that includes the checksum field shows no error (RFC 1071).
 func isCorrect(sum uint32) bool { return rawip.Fold(sum) == 0xffff }
 
-// checkVersion2 makes the receive checks that only version 2 has (RFC 3768, section 7.1). The
-// authentication data begins at b[end].
+// checkVersion2 applies the receive checks that only version 2 has (RFC 3768, section 7.1). The authentication data
+// begins at b[end].
 func checkVersion2(cfg *RouterConfig, b []byte, end int) DropReason {
 	// "MUST verify that the Auth Type matches the locally configured authentication
 	// method for the virtual router and perform that authentication method."
@@ -174,7 +176,8 @@ func checkVersion2(cfg *RouterConfig, b []byte, end int) DropReason {
 	return Accepted
 }
 
-// checkPath checks the source, destination and TTL of a datagram.
+// checkPath checks a datagram's source, destination and TTL against the rules for unicast if cfg has peers, and
+// otherwise against those for multicast.
 func checkPath(cfg *RouterConfig, d *Datagram, family Family) DropReason {
 	if len(cfg.Peers) > 0 {
 		switch {

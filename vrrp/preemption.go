@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Preemption is the part of a RouterConfig that says when a backup replaces a running master. Each field is described
-// there.
+// Preemption holds the RouterConfig fields that decide when a backup replaces a running master. See [RouterConfig] for
+// what each one means.
 type Preemption struct {
 	Preempt         bool          `json:"preempt"`
 	PreemptDelay    time.Duration `json:"preempt_delay"`
@@ -15,7 +15,7 @@ type Preemption struct {
 	ReclaimBelow    uint8         `json:"reclaim_below,omitempty"`
 }
 
-// SetPreemption replaces the fields that a Preemption has.
+// SetPreemption copies each field of p to the field with the same name in c.
 func (c *RouterConfig) SetPreemption(p Preemption) {
 	c.Preempt = p.Preempt
 	c.PreemptDelay = p.PreemptDelay
@@ -24,8 +24,8 @@ func (c *RouterConfig) SetPreemption(p Preemption) {
 	c.ReclaimBelow = p.ReclaimBelow
 }
 
-// SetPreemption changes the preemption of one router, as a Set with these values would. It ignores a negative delay,
-// and routers that were not in the last Set.
+// SetPreemption changes one router's preemption settings, with the same effect as calling Set with those values. It
+// does nothing if the delay is negative or the router wasn't in the last Set.
 func (s *Speaker) SetPreemption(router string, p Preemption) {
 	if p.PreemptDelay < 0 {
 		return
@@ -34,7 +34,7 @@ func (s *Speaker) SetPreemption(router string, p Preemption) {
 	s.post(func(now time.Time, l *loop) { l.change(now, router, change) })
 }
 
-// MasterPriority is the priority that a backup hears from its master.
+// MasterPriority reports the priority that a backup's master is advertising; see [Speaker.MasterPriorities].
 type MasterPriority struct {
 	Router   string     `json:"router"`
 	Priority uint8      `json:"priority"`
@@ -43,12 +43,14 @@ type MasterPriority struct {
 }
 
 // MasterPriorities makes Run call fn when a router that has become backup hears its master for the first time, when
-// that master's priority changes, and when another master replaces it. It does not report a resignation. fn must not block.
+// that master's priority changes, and when another master replaces it. It does not report a resignation. fn must not
+// block.
 func (s *Speaker) MasterPriorities(fn func(MasterPriority)) {
 	s.post(func(_ time.Time, l *loop) { l.onMasterPriority = fn })
 }
 
-// reportMasterPriority calls the function of Speaker.MasterPriorities if an advert has news for it.
+// reportMasterPriority calls the Speaker.MasterPriorities callback if r is a backup and its master, or the priority
+// just received, differs from the last report.
 func (l *loop) reportMasterPriority(now time.Time, r *router, priority uint8) {
 	if l.onMasterPriority == nil || r.state() != Backup || priority == 0 {
 		return

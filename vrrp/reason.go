@@ -1,65 +1,75 @@
 package vrrp
 
-// Reason is why a virtual router changed its state. Logs, events and scripts use the text as
-// it is, so it never changes.
+// Reason says why a virtual router changed state. The strings appear verbatim in logs, events and scripts, so they
+// never change.
 type Reason string
 
 const (
+	// ReasonStart means that the router has started for the first time.
 	ReasonStart Reason = "start"
-	// ReasonOwner: a router with priority 255 starts as master.
+	// ReasonOwner means that the router became master because it has priority 255, which marks the address owner.
 	ReasonOwner Reason = "address owner"
-	// ReasonMasterDown: the Master_Down_Timer expired.
+	// ReasonMasterDown means that a backup took over because no advert arrived before its Master_Down_Timer expired.
 	ReasonMasterDown Reason = "master silent"
-	// ReasonPreempted: the same, while a master of lower priority was heard.
+	// ReasonPreempted means that a backup took over from a running master that has a lower priority.
 	ReasonPreempted Reason = "took over from a lower priority"
-	// ReasonMasterResigned: Skew_Time after an advert with priority 0.
+	// ReasonMasterResigned means that a backup took over Skew_Time after the master sent an advert with priority 0.
 	ReasonMasterResigned Reason = "master resigned"
-	// ReasonHigherPriority: the master gives way.
+	// ReasonHigherPriority means that a master gave way to another master with a higher priority.
 	ReasonHigherPriority Reason = "higher priority heard"
-	// ReasonHigherAddress: the master gives way.
+	// ReasonHigherAddress means that a master gave way to another one with the same priority and a higher IP address.
 	ReasonHigherAddress Reason = "equal priority, higher address heard"
-	// ReasonSeniority: a master that does not preempt gives way, see Transition.Displaced.
+	// ReasonSeniority means that a master that doesn't preempt gave the role back to the master it had taken over from;
+	// see Transition.Displaced.
 	ReasonSeniority Reason = "the earlier master is back"
-	// ReasonRival: From and To are both Master.
+	// ReasonRival means that a master heard a second master and kept its role, so From and To are both Master.
 	ReasonRival Reason = "second master heard, staying master"
-	// ReasonStalled: the master becomes backup, as another router took over by now.
-	ReasonStalled  Reason = "own silence outlasted the peer's patience"
+	// ReasonStalled means that a master became a backup because it sent no advert for longer than
+	// RouterConfig.Patience, so another router has presumably taken over.
+	ReasonStalled Reason = "own silence outlasted the peer's patience"
+	// ReasonShutdown means that Speaker.Shutdown stopped the router.
 	ReasonShutdown Reason = "shutdown"
-	ReasonRemoved  Reason = "removed from the configuration"
+	// ReasonRemoved means that the router was left out of a call to Speaker.Set, or its interface, VRID or family
+	// changed.
+	ReasonRemoved Reason = "removed from the configuration"
+	// ReasonHandover means that a master resigned because of Speaker.Handover.
 	ReasonHandover Reason = "handed over on request"
-	// ReasonEligible: RouterConfig.Ineligible is no longer set.
+	// ReasonEligible means that RouterConfig.Ineligible has been cleared.
 	ReasonEligible Reason = "eligible again"
-	// ReasonMaintenance: RouterConfig.Ineligible, set by an operator.
+	// ReasonMaintenance is the value of RouterConfig.Ineligible when an operator has taken the node out of the
+	// election.
 	ReasonMaintenance Reason = "maintenance"
-	// ReasonTracker: RouterConfig.Ineligible, set because a tracker failed.
+	// ReasonTracker is the value of RouterConfig.Ineligible when a tracker has failed.
 	ReasonTracker Reason = "tracker down"
-	// ReasonNotLeader: RouterConfig.Ineligible; a master resigns, and waits for no successor.
+	// ReasonNotLeader is the value of RouterConfig.Ineligible when the VIPs must follow a leader that other software
+	// elects, and this node isn't that leader. A master resigns and drops the VIPs without waiting for a successor.
 	ReasonNotLeader Reason = "not the leader"
-	// ReasonWaiting: RouterConfig.Ineligible, before the first check of a tracker.
+	// ReasonWaiting is the value of RouterConfig.Ineligible until a tracker has been checked for the first time.
 	ReasonWaiting Reason = "tracker not checked"
-	// ReasonSuccessor: end of Leaving.
+	// ReasonSuccessor means that state Leaving ended because another router has taken over.
 	ReasonSuccessor Reason = "successor heard"
-	// ReasonHandoverTimeout: end of Leaving, after HandoverBound.
+	// ReasonHandoverTimeout means that state Leaving ended because no router took over within HandoverBound.
 	ReasonHandoverTimeout Reason = "no successor heard"
-	// ReasonLinkDown: the interface has no carrier or does not exist.
+	// ReasonLinkDown means that the interface has no carrier or doesn't exist.
 	ReasonLinkDown Reason = "link down"
-	// ReasonLinkUp: the interface works again.
+	// ReasonLinkUp means that the interface works again.
 	ReasonLinkUp Reason = "link up"
-	// ReasonNoSource: the interface has no address to send from.
+	// ReasonNoSource means that the interface has no address to send adverts from.
 	ReasonNoSource Reason = "no source address"
-	// ReasonResumed: continues the role of a process that crashed.
+	// ReasonResumed means that the router continues in the role it had in a process that crashed.
 	ReasonResumed Reason = "resumed after a crash"
-	// ReasonReplaced: continues the role of a process that ended for an upgrade.
+	// ReasonReplaced means that the router continues in the role it had in a process that exited for an upgrade.
 	ReasonReplaced Reason = "program replaced"
-	// ReasonGroupMaster: another member became master.
+	// ReasonGroupMaster means that the router took over because another member of its sync group is master.
 	ReasonGroupMaster Reason = "the group is master"
-	// ReasonGroupYielded: another member heard a better master.
+	// ReasonGroupYielded means that a master gave way because another member of its sync group heard a better master.
 	ReasonGroupYielded Reason = "the group gave way"
-	// ReasonGroupFault: another member lost its link or source address.
+	// ReasonGroupFault means that another member of the router's sync group can't run, for example because it lost its
+	// link or source address.
 	ReasonGroupFault Reason = "the group cannot run"
-	// ReasonGroupFit: the last obstacle of another member is gone.
+	// ReasonGroupFit means that the router started because the other members of its sync group can all run again.
 	ReasonGroupFit Reason = "the group can run"
 )
 
-// Resumes reports whether the router continues the role of an earlier process.
+// Resumes reports whether r means that the router continues in the role it had in an earlier process.
 func (r Reason) Resumes() bool { return r == ReasonResumed || r == ReasonReplaced }

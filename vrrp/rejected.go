@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// rejected is the last advert of another router that was dropped.
+// rejected records the last advert from another node that a router dropped, so that its status can explain the problem.
 type rejected struct {
 	from   netip.Addr
 	reason DropReason
@@ -48,24 +48,26 @@ func (rej *rejected) ongoingAt(at time.Time, cfg *RouterConfig) bool {
 }
 
 // isCARP reports whether a message belongs to CARP, which uses the same protocol number and multicast group as VRRP.
-// Where VRRP has the number of addresses, CARP puts the length of the data after the header, in units of 4 octets.
-// That data is a counter and an HMAC.
+// Where VRRP has the number of addresses, CARP puts the length of the data after the header, in units of 4 bytes. That
+// data is a counter and an HMAC.
 func isCARP(b []byte) bool {
 	const dataWords = 7
 	carpHeader := versionOf(b) == 2 && b[countStart] == dataWords
 	return carpHeader && len(b) == headerLen+4*dataWords
 }
 
-// Incompatible describes the dropped adverts of a router that probably belongs to the same virtual router.
+// Incompatible describes another node that probably belongs to the same virtual router, but whose adverts this router
+// drops.
 type Incompatible struct {
 	From netip.Addr `json:"from"`
-	// Why names the check that the adverts failed. Remedy is what the routers need; empty if that is unknown.
+	// Why names the check that the adverts failed. Remedy says how to fix the nodes' configs, or is empty if that's
+	// unknown.
 	Why    string `json:"why"`
 	Remedy string `json:"remedy,omitempty"`
 }
 
-// foreignUse returns what the sender uses the VRID for, if it belongs to a different virtual router. Otherwise the
-// result is empty. cfg is the configuration of the router that received the advert.
+// foreignUse says what else the sender of the dropped advert uses the VRID for: "CARP", or a short list of its VIPs. It
+// returns "" if the sender seems to belong to the same virtual router as cfg, the receiving router's config.
 func (rej *rejected) foreignUse(cfg *RouterConfig) string {
 	if rej.carp {
 		return "CARP"
@@ -78,7 +80,8 @@ func (rej *rejected) foreignUse(cfg *RouterConfig) string {
 	return abridge(rej.addresses)
 }
 
-// incompatible describes the advert. It returns nil if the sender belongs to a different virtual router.
+// incompatible describes the dropped advert for RouterStatus.Incompatible. It returns nil if the sender belongs to a
+// different virtual router.
 func (rej *rejected) incompatible(cfg *RouterConfig) *Incompatible {
 	if rej.foreignUse(cfg) != "" {
 		return nil
@@ -104,7 +107,8 @@ func (rej *rejected) problem(cfg *RouterConfig) string {
 	return text
 }
 
-// dropRemedies maps drop reasons to remedies. The remedies assume that the sender belongs to the same virtual router.
+// dropRemedies holds the fix to suggest to an operator for each drop reason. The fixes assume that the sender belongs
+// to the same virtual router.
 var dropRemedies = map[DropReason]string{
 	DropTTL:            "the same peers on all nodes, or none",
 	DropDestination:    "the same peers on all nodes, or none",
@@ -115,7 +119,7 @@ var dropRemedies = map[DropReason]string{
 	DropOtherInterval:  "the same interval on all nodes",
 }
 
-// abridge names the first three addresses.
+// abridge formats a list of addresses for a message, naming at most three.
 func abridge(addresses []netip.Addr) string {
 	const most = 3
 	texts := slicesx.Map(addresses, netip.Addr.String)

@@ -6,9 +6,10 @@ import (
 	"time"
 )
 
-// Remember makes the Speaker keep the sequence numbers of signed adverts where later Speakers of this node find them.
-// Without that, a later Speaker accepts recorded adverts. The function place returns the storage for the number with
-// the given name, and must not block. A new number is zero. Call Remember before the first Set.
+// Remember makes the Speaker store the sequence numbers of signed adverts where they outlive it, so that replay
+// protection survives a restart. Without it, the next Speaker on this node accepts replayed adverts. place returns the
+// storage for the number with the given name, which must be zero if the name is new. place must not block. Call
+// Remember before the first Set.
 func (s *Speaker) Remember(place func(name string) *atomic.Uint64) {
 	s.post(func(_ time.Time, l *loop) {
 		l.numberStorage = place
@@ -16,10 +17,11 @@ func (s *Speaker) Remember(place func(name string) *atomic.Uint64) {
 	})
 }
 
-// unsavedNumber returns a number that is forgotten when the Speaker ends.
+// unsavedNumber returns in-memory storage for a sequence number. It's the default if Speaker.Remember isn't called.
 func unsavedNumber(string) *atomic.Uint64 { return new(atomic.Uint64) }
 
-// nextNumber returns the sequence number of the next sent advert. It grows even if the clock goes back.
+// nextNumber returns and records the sequence number for the next signed advert. It's based on now, but increases even
+// if the clock goes back.
 func (l *loop) nextNumber(now time.Time) uint64 {
 	number := numberAt(now)
 	last := l.lastNumber.Load()
@@ -30,8 +32,8 @@ func (l *loop) nextNumber(now time.Time) uint64 {
 	return number
 }
 
-// sign returns a router's advert with a trailer added. It stores the advert's sequence number under the same name
-// that the other nodes use for this sender.
+// sign returns a router's advert with an HMAC trailer appended. It stores the advert's sequence number under the same
+// name that the other nodes use for this sender.
 func (l *loop) sign(now time.Time, r *router, advert []byte, destination netip.Addr) []byte {
 	if r.signedFrom != r.source {
 		r.signedFrom = r.source
@@ -45,16 +47,17 @@ func (l *loop) sign(now time.Time, r *router, advert []byte, destination netip.A
 // numberName returns the name under which a router's last sequence number from this source address is stored.
 func numberName(r *router, source netip.Addr) string { return r.cfg.Name + " " + source.String() }
 
-// signer holds the sequence numbers of another router that signs its adverts.
+// signer is the replay protection state for one other node that sends signed adverts to a router.
 type signer struct {
-	newest *atomic.Uint64 // the last one accepted; zero if there is none
+	newest *atomic.Uint64 // the last sequence number accepted; zero if there is none
 	early  bool           // that advert was received before the firewall, so it might arrive again
-	wrong  *atomic.Uint64 // the highest one from a time when the sender's clock was ahead; zero if it never was
-	// challenge is this node's own number when isLive first tested the sender; zero before that.
+	wrong  *atomic.Uint64 // the highest number from a time when the sender's clock was ahead; zero if it never was
+	// challenge is this node's own sequence number at the time isLive first tested the sender, or zero before that.
 	challenge uint64
 }
 
-// signerOf returns the sequence numbers that a router knows of a sender. The first call finds their storage.
+// signerOf returns r's replay protection state for a sender. The first call creates it from the stored sequence
+// numbers.
 func (l *loop) signerOf(r *router, sender netip.Addr) *signer {
 	if s := r.signers[sender]; s != nil {
 		return s
@@ -71,9 +74,10 @@ func (l *loop) signerOf(r *router, sender netip.Addr) *signer {
 	return s
 }
 
-// isLive reports whether an unknown sender has heard this node since the sender's first advert arrived. A live
-// sender then uses higher numbers than this node had reached at that time, but a recording does not. Only a master
-// can tell, because a backup sends no adverts.
+// isLive reports whether an advert from a sender with no known sequence number is live rather than replayed. A live
+// sender that has heard this node since its first advert arrived uses higher numbers than this node had reached at that
+// time, which a recording can't do. The test only works on a master that signs its adverts, so isLive returns true on
+// any other router.
 func (l *loop) isLive(r *router, s *signer, number uint64) bool {
 	if r.state() != Master || !r.cfg.HMAC.signs() {
 		return true
@@ -84,8 +88,9 @@ func (l *loop) isLive(r *router, s *signer, number uint64) bool {
 	return isNewer(number, s.challenge)
 }
 
-// isDuplicate reports whether the network explains an advert whose number does not grow, by doubling or reordering it.
-// That is so if the sender has signed it shortly before one that this router has just accepted.
+// isDuplicate reports whether an advert with an old sequence number was probably just duplicated or reordered by the
+// network, rather than replayed. That's assumed if it was signed within a second of an advert that r has just accepted
+// from the same sender.
 func (l *loop) isDuplicate(now time.Time, r *router, sender netip.Addr, number uint64) bool {
 	const longestDelay = time.Second
 	justHeard := r.heard.From == sender && now.Sub(r.heard.at) < longestDelay
@@ -105,10 +110,12 @@ func ClockWindow(interval time.Duration) time.Duration {
 	return min(window, longest)
 }
 
-// checkNumber checks that a signed advert is not a recording: its number must be higher than the last one of the same
-// sender. If the last number is unknown, the method isLive decides. This works whatever the clocks show, with one
-// exception: keepalived returns to lower numbers after its clock was ahead. Such numbers are accepted if they agree
-// with the clock of this node.
+// checkNumber returns DropReplay if a signed advert looks replayed, and otherwise records its sequence number and
+// returns Accepted. The number must be higher than the sender's last one. If there's no last one, it must match this
+// node's clock or pass isLive.
+//
+// This works however wrong the clocks are, with one exception: keepalived goes back to lower numbers once a clock that
+// was ahead is corrected. Such numbers are accepted if they match this node's clock.
 func (l *loop) checkNumber(now time.Time, r *router, d *Datagram, number uint64) DropReason {
 	s := l.signerOf(r, d.Source)
 	clock := numberAt(now)
@@ -141,10 +148,10 @@ func (l *loop) checkNumber(now time.Time, r *router, d *Datagram, number uint64)
 	s.newest.Store(number)
 
 	// The other node drops our adverts unless their numbers grow. If this node has forgotten its last number, it
-	// continues from the other node's number, because a director never sends a lower number than it has accepted.
-	// There is one exception: if the other node's number agrees with the clock while our number is far ahead, the
-	// other node is keepalived. keepalived accepts only numbers that agree with its clock, so this node goes back to
-	// numbers that match the clock.
+	// continues from the other node's number, because haldir never sends a lower number than it has accepted. There is
+	// one exception: if the other node's number agrees with the clock while our number is far ahead, the other node is
+	// keepalived. keepalived accepts only numbers that agree with its clock, so this node goes back to numbers that
+	// match the clock.
 	own := l.lastNumber.Load()
 	ownBehind := own == 0 || isNewer(number, own)
 	ownFarAhead := timeAhead(own, clock) > 2*window

@@ -2,8 +2,8 @@ package vrrp
 
 import "time"
 
-// handleSuspension accounts for a suspension of the machine since the last call: its clocks
-// stood still, while its peers kept running.
+// handleSuspension checks whether the host has been suspended since the last call, and if so, counts that time against
+// every router's timers. The monotonic clock stands still during a suspension, but the other nodes keep running.
 func (l *loop) handleSuspension(now time.Time) {
 	slept := l.timer.Slept()
 	suspension := slept - l.slept
@@ -21,7 +21,8 @@ func (l *loop) handleSuspension(now time.Time) {
 	}
 }
 
-// shiftTimesBack moves the times in the state machine back by d, as if its clock had not stood still.
+// shiftTimesBack moves the timer's deadline and the time of the last advert back by d, as if the clock had kept running
+// during a suspension of that length.
 func (m *Machine) shiftTimesBack(d time.Duration) {
 	m.sentAt = m.sentAt.Add(-d)
 	if !m.deadline.IsZero() {

@@ -7,18 +7,18 @@ import (
 
 // SourceRule selects the interface address from which a router sends its adverts.
 type SourceRule struct {
-	// Virtual lists the virtual addresses, which cannot be the source of adverts. Owned lists the virtual addresses
-	// that this node always has. As an exception, an owned address is used if the interface has no other address.
+	// Virtual lists the VIPs, which cannot be the source of adverts. Owned lists the VIPs that this node always has. As
+	// an exception, an owned address is used if the interface has no other address.
 	Virtual, Owned []netip.Addr
 	// Peers lists the addresses that receive the adverts. Empty means multicast.
 	Peers []netip.Addr
-	// Before is the previous choice, which is kept unless another address is better.
+	// Before is the previously chosen source address, which is kept unless another one is better.
 	Before netip.Addr
 }
 
-// Choose selects one of the addresses of the interface, which must be of one family and in the kernel's order. It
-// prefers an address that is in Peers, then one in the same network as a peer, then the first one. Over IPv6, adverts
-// to the multicast group or to link-local peers come from a link-local address. All other adverts come from an
+// Choose picks the source address from own, the interface's addresses, which must be of one family and in the kernel's
+// order. It prefers an address that is in Peers, then one in the same network as a peer, then the first one. Over IPv6,
+// adverts to the multicast group or to link-local peers come from a link-local address. All other adverts come from an
 // address that is not link-local. If no address fits, Choose returns ErrNoSource.
 func (r *SourceRule) Choose(own []netip.Prefix) (netip.Addr, error) {
 	source, err := r.choose(own)
@@ -31,6 +31,7 @@ func (r *SourceRule) Choose(own []netip.Prefix) (netip.Addr, error) {
 	return source, nil
 }
 
+// choose implements Choose, except that it never falls back to an address in Owned.
 func (r *SourceRule) choose(own []netip.Prefix) (netip.Addr, error) {
 	var candidates, inPeerNetwork []netip.Addr
 	listed := len(r.Peers) // the index of the first own address in Peers; len(r.Peers) if there is none
@@ -67,7 +68,8 @@ func (r *SourceRule) choose(own []netip.Prefix) (netip.Addr, error) {
 	return candidates[0], nil
 }
 
-// linkLocal reports whether IPv6 adverts stay on the link.
+// linkLocal reports whether IPv6 adverts need a link-local source, because they go to the multicast group or to
+// link-local peers.
 func (r *SourceRule) linkLocal() bool {
 	return len(r.Peers) == 0 || r.Peers[0].IsLinkLocalUnicast()
 }

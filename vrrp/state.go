@@ -13,10 +13,10 @@ const (
 	Init State = iota
 	// Backup is the state of a router that listens to the master, and takes over if the master falls silent.
 	Backup
-	// Master is the state of a router that advertises and holds the addresses. RFC 9568 calls it Active.
+	// Master is the state of a router that sends adverts and holds the VIPs. RFC 9568 calls it Active.
 	Master
-	// Leaving is the state of a router that has resigned with priority 0, and holds the addresses until a successor
-	// is heard. The RFCs do not have this state.
+	// Leaving is the state of a router that has resigned with priority 0 but keeps the VIPs until it hears a successor,
+	// so that a handover loses no packets. The RFCs don't have this state.
 	Leaving
 )
 
@@ -30,7 +30,7 @@ func (s State) String() string {
 	return fmt.Sprintf("State(%d)", uint8(s))
 }
 
-// Holds reports whether a router in this state holds the addresses.
+// Holds reports whether a router in this state holds the VIPs, which is true of Master and Leaving.
 func (s State) Holds() bool { return s == Master || s == Leaving }
 
 // MarshalText returns the name of the state, like String.

@@ -7,18 +7,19 @@ import (
 	"time"
 )
 
-// strangersEvery is how often a port accepts adverts of unknown VRIDs again. The port filters out each such VRID
-// after its first packet, so that a flood does not wake this process.
+// strangersEvery is how often a port's filter is reopened to VRIDs that have no router here, so that the status can
+// list them. Each such VRID is filtered out again after its first packet, so that a flood doesn't wake this process.
 const strangersEvery = time.Minute
 
-// stranger is the last packet with a VRID that has no router here.
+// stranger records the last packet with a VRID that has no router on the link.
 type stranger struct {
 	from   netip.Addr
 	at     time.Time
 	logged bool // a packet with this VRID was logged
 }
 
-// acceptUnknown accepts all unknown VRIDs again, and forgets those that were not received lately.
+// acceptUnknown reopens the port's filter to all VRIDs that have no router here, and forgets those that haven't been
+// seen for two periods of strangersEvery.
 func (lnk *link) acceptUnknown(now time.Time) {
 	lnk.filterOpenedAt = now
 	maps.DeleteFunc(lnk.strangers, func(_ uint8, s stranger) bool {
@@ -27,7 +28,8 @@ func (lnk *link) acceptUnknown(now time.Time) {
 	lnk.updateFilter()
 }
 
-// wants reports whether the port has to receive packets with this VRID.
+// wants reports whether the port's filter should let this VRID through. That's true if it has a router here, or hasn't
+// been seen since acceptUnknown last reopened the filter.
 func (lnk *link) wants(vrid uint8) bool {
 	if lnk.routers[vrid] != nil {
 		return true
@@ -42,7 +44,8 @@ func (lnk *link) heardSinceFilterOpened(vrid uint8) bool {
 	return known && !s.at.Before(lnk.filterOpenedAt)
 }
 
-// countUnknown counts a packet with an unknown VRID, and logs the first one of each VRID.
+// countUnknown counts a packet whose VRID has no router on the link, and filters that VRID out. It logs each such VRID
+// once.
 func (l *loop) countUnknown(now time.Time, lnk *link, d *Datagram) {
 	id, hasVRID := vrid(d.Payload)
 	reason := DropVRID
@@ -67,21 +70,21 @@ func (l *loop) countUnknown(now time.Time, lnk *link, d *Datagram) {
 type LinkStatus struct {
 	Interface string `json:"interface"`
 	Family    Family `json:"family"`
-	// Dropped counts the packets of all VRIDs that failed a receive check, by
-	// DropReason.String. Reasons without packets are missing. For a VRID that has no router here,
-	// only about one packet a minute is counted.
+	// Dropped counts the packets of all VRIDs that failed a receive check, by DropReason.String. Reasons with a count
+	// of zero are omitted. For a VRID that has no router here, only about one packet a minute is counted.
 	Dropped map[string]uint64 `json:"dropped"`
 	// Strangers lists the recently received VRIDs that have no router here, in ascending order.
 	Strangers []Stranger `json:"strangers"`
 }
 
-// Stranger is the last counted packet of a VRID that has no router here.
+// Stranger describes the last counted packet with a VRID that has no router on the interface.
 type Stranger struct {
 	VRID uint8         `json:"vrid"` // 0 if the message is too short to have one
 	From netip.Addr    `json:"from"`
 	Age  time.Duration `json:"age"`
 }
 
+// status returns the link's entry for Speaker.Links.
 func (lnk *link) status(now time.Time) LinkStatus {
 	s := LinkStatus{Interface: lnk.name, Family: lnk.family, Dropped: lnk.dropped.byName()}
 	for _, id := range slices.Sorted(maps.Keys(lnk.strangers)) {

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Checksum is the form of the checksum of VRRPv3 over IPv4.
+// Checksum is a way of computing the VRRPv3 checksum over IPv4. There's more than one because RFC 9568 leaves out the
+// pseudo-header that implementations of RFC 5798 include.
 type Checksum string
 
 const (
@@ -20,7 +21,7 @@ const (
 	ChecksumGroup Checksum = "rfc5798-group"
 )
 
-// version returns the effective version of the router.
+// version returns the router's VRRP version, with the default of 3 filled in.
 func (c *RouterConfig) version() uint8 { return cmp.Or(c.Version, 3) }
 
 // effectiveVersion replaces the default 0 by 3, and rejects unsupported versions.
@@ -36,6 +37,7 @@ func effectiveVersion(version uint8, family Family) (uint8, error) {
 	return version, nil
 }
 
+// checkInterval returns an error if the given VRRP version can't encode d as an advert interval.
 func checkInterval(version uint8, d time.Duration) error {
 	lowest := MinInterval
 	highest := MaxInterval
@@ -50,6 +52,7 @@ func checkInterval(version uint8, d time.Duration) error {
 	return nil
 }
 
+// checkAuthentication returns an error if password can't be used with the given VRRP version. An empty one always can.
 func checkAuthentication(version uint8, password string) error {
 	switch {
 	case password == "":
@@ -73,7 +76,7 @@ func authType(password string) byte {
 	return 1
 }
 
-// authData returns the authentication data, padded with zeros.
+// authData returns the password as version 2's authentication data field, padded with zeros.
 func authData(password string) (data [authLen]byte) {
 	copy(data[:], password)
 	return data
