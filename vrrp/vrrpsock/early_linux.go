@@ -13,10 +13,11 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// earlySocket is a packet socket that receives adverts as they arrive at the interface, before the firewall. It
-// receives neither fragmented nor encrypted adverts, so it only complements the raw socket.
+// earlySocket is a packet socket that receives adverts as they arrive at the interface, before the firewall. It can't
+// receive fragmented or encrypted adverts, so it complements the raw socket instead of replacing it.
 //
-// The kernel passes each IP packet to this socket only after IP has handled it, so IP has to work on a copy.
+// While it's bound, it slows down other traffic: the kernel only passes each IP packet to it after the IP layer has
+// handled the packet, so the IP layer has to work on a copy.
 type earlySocket struct {
 	file     *os.File
 	raw      syscall.RawConn
@@ -55,6 +56,7 @@ func (p *port) PauseEarly() error {
 	return early.pause()
 }
 
+// openEarly opens an earlySocket on the interface with the given index, with program as its BPF filter.
 func openEarly(family vrrp.Family, index int, program []bpf.Instruction) (*earlySocket, error) {
 	// Protocol 0: the socket receives nothing before it has its filter.
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
@@ -81,7 +83,8 @@ func openEarly(family vrrp.Family, index int, program []bpf.Instruction) (*early
 	return s, nil
 }
 
-// listen makes the socket receive the packets of an interface that the program accepts.
+// listen sets the socket's BPF filter to program, and binds the socket to the family's packets on the interface with
+// the given index.
 func (s *earlySocket) listen(family vrrp.Family, index int, program []bpf.Instruction) error {
 	if err := setFilter(s.raw, program); err != nil {
 		return err
@@ -89,8 +92,8 @@ func (s *earlySocket) listen(family vrrp.Family, index int, program []bpf.Instru
 	return s.bind(etherType(family), index)
 }
 
-// pause takes the socket off the path of the packets. Linux cannot unbind a socket, so pause binds it to a protocol
-// that the loopback interface never receives.
+// pause stops the socket from receiving, so that it no longer slows down other traffic. Linux can't unbind a socket, so
+// pause binds it to a protocol that the loopback interface never receives.
 func (s *earlySocket) pause() error {
 	const loopbackIndex = 1
 	return s.bind(unix.ETH_P_LOOPBACK, loopbackIndex)
@@ -102,15 +105,16 @@ func (s *earlySocket) close() {
 	_ = s.file.Close()
 }
 
-// bind binds the socket. If that changes an earlier binding, it waits for a grace period of the kernel (RCU).
+// bind binds the socket to an Ethernet protocol and an interface index. Changing an earlier binding is slow, because
+// the kernel waits for an RCU grace period.
 func (s *earlySocket) bind(protocol uint16, index int) error {
 	address := &unix.SockaddrLinklayer{Protocol: networkOrder(protocol), Ifindex: index}
 	err := control(s.raw, func(fd int) error { return unix.Bind(fd, address) })
 	return os.NewSyscallError("bind", err)
 }
 
-// earlyFilter is like the function filter, but for a packet socket on the interface with this index. It accepts only
-// unfragmented packets that are addressed to this host, like the IP layer.
+// earlyFilter returns a BPF program for a packet socket that accepts VRRP packets with these VRIDs on the interface
+// with this index. It rejects fragments and, like the IP layer, frames addressed to other hosts.
 func earlyFilter(vrids vrrp.VRIDs, family vrrp.Family, index int) []bpf.Instruction {
 	// The most frequent packets are rejected first. All offsets are relative to the IP header.
 	reject := bpf.RetConstant{Val: 0}

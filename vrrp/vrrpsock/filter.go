@@ -17,11 +17,11 @@ func filter(vrids vrrp.VRIDs, family vrrp.Family) []bpf.Instruction {
 	return acceptVRIDs(vrids, loadOffset)
 }
 
-// acceptVRIDs returns a program that accepts these VRIDs. The instruction loadOffset must load the offset of the VRRP
-// message into X.
+// acceptVRIDs returns a BPF program that accepts only VRRP messages with these VRIDs. loadOffset is its first
+// instruction, and must load the message's offset within the packet into register X.
 func acceptVRIDs(vrids vrrp.VRIDs, loadOffset bpf.Instruction) []bpf.Instruction {
 	const (
-		accept = 1 << 16 // the number of octets to keep: the whole packet
+		accept = 1 << 16 // the number of bytes to keep: the whole packet
 		words  = len(vrrp.VRIDs{})
 	)
 	program := []bpf.Instruction{
@@ -29,7 +29,7 @@ func acceptVRIDs(vrids vrrp.VRIDs, loadOffset bpf.Instruction) []bpf.Instruction
 		bpf.LoadExtension{Num: bpf.ExtLen},
 		bpf.ALUOpX{Op: bpf.ALUOpSub}, // A = length of the message
 
-		// A message of less than 2 octets counts as VRID 0.
+		// A message of less than 2 bytes counts as VRID 0.
 		bpf.JumpIf{Cond: bpf.JumpLessThan, Val: 2, SkipFalse: 2},
 		bpf.LoadConstant{Dst: bpf.RegA, Val: 0},
 		bpf.Jump{Skip: 1},

@@ -13,14 +13,15 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// frames sends adverts without the IP layer: through the interface of a virtual MAC address, which has no IP address
-// to send from, or past the firewall. The IP header is built here; the kernel builds the Ethernet header.
+// frames sends multicast adverts on a packet socket, bypassing the kernel's IP layer. That's needed to get past the
+// firewall, and for an interface with a virtual MAC address, which has no IP address to send from. The IP header is
+// built here, and the kernel adds the Ethernet header.
 //
-// The packet socket is not opened until the first advert is sent.
+// The packet socket isn't opened until the first advert is sent.
 type frames struct {
 	family    vrrp.Family
 	deposit   func(fd int) // see Network.Deposit
-	namespace string       // of the port
+	namespace string       // the network namespace in which the port was opened
 
 	mu      sync.Mutex     // close may be called while another goroutine sends
 	fd      int            // guarded by mu; -1 while the socket is not open
@@ -62,8 +63,8 @@ func (f *frames) close() {
 	f.closed = true
 }
 
-// send sends each message through the interface that its field Via names. It returns the number of messages sent,
-// counted from the first.
+// send sends each message through the interface named in its Via field. It stops at the first failure, and returns the
+// number of messages sent.
 func (f *frames) send(source netip.Addr, messages []vrrp.Outgoing) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -84,7 +85,8 @@ func (f *frames) send(source netip.Addr, messages []vrrp.Outgoing) int {
 	return len(messages)
 }
 
-// sendOne sends one message. The caller holds the lock.
+// sendOne wraps a message in an IP header and sends it to the multicast group through the interface m.Via. The caller
+// must hold f.mu.
 func (f *frames) sendOne(source netip.Addr, m vrrp.Outgoing) error {
 	index, known := f.indices[m.Via]
 	if !known {
@@ -133,6 +135,7 @@ func etherType(family vrrp.Family) uint16 {
 	return unix.ETH_P_IP
 }
 
+// networkOrder converts n to network byte order, like htons(3).
 func networkOrder(n uint16) uint16 {
 	octets := binary.BigEndian.AppendUint16(nil, n)
 	return binary.NativeEndian.Uint16(octets)

@@ -10,8 +10,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Listen opens an IPv4 socket like Network.Open, to be passed to another process. That process
-// calls FilePort, and receives the packets that have arrived in the meantime.
+// Listen opens an IPv4 socket like [Network.Open], but returns it as a file that can be passed to another process. That
+// process calls [FilePort], and then receives the packets that have arrived in the meantime.
 func Listen(ifname string) (*os.File, error) {
 	p, err := open(ifname, vrrp.IPv4, nil)
 	if err != nil {
@@ -21,8 +21,8 @@ func Listen(ifname string) (*os.File, error) {
 	return p.socket.file, err
 }
 
-// FilePort returns the port and the interface of a socket that Listen has opened, possibly in
-// another process. It closes the file.
+// FilePort turns a socket that [Listen] opened, possibly in another process, into a port, and also returns the name of
+// its interface. It closes the file.
 func FilePort(socket *os.File) (ifname string, _ vrrp.Port, err error) {
 	defer func() { _ = socket.Close() }() // FilePacketConn works on a duplicate
 	ifname, err = unix.GetsockoptString(int(socket.Fd()), unix.SOL_SOCKET, unix.SO_BINDTODEVICE)

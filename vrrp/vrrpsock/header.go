@@ -19,8 +19,8 @@ func parseHeader(b []byte, d *vrrp.Datagram) bool {
 	return true
 }
 
-// parseEarly is like parseHeader, but also verifies the IPv4 header checksum, because the packet was captured before
-// the kernel checked it.
+// parseEarly is like parseHeader, but for a packet that was captured ahead of the firewall. It also verifies the IPv4
+// header checksum, because the kernel hasn't done so yet.
 func parseEarly(b []byte, d *vrrp.Datagram) bool {
 	if !parseHeader(b, d) {
 		return false
@@ -28,6 +28,6 @@ func parseEarly(b []byte, d *vrrp.Datagram) bool {
 	if d.Source.Is6() {
 		return true
 	}
-	headerLen := 4 * int(b[0]&0xf) // the field IHL counts words of 4 octets
+	headerLen := 4 * int(b[0]&0xf) // the field IHL counts words of 4 bytes
 	return rawip.Checksum(b[:headerLen]) == 0
 }

@@ -23,13 +23,13 @@ import (
 // That instance reports a socket only once for each Wait. Otherwise each packet of a flood would
 // wake the runtime, even while no goroutine waits.
 //
-// The system calls for each advert never block, so they are raw. An ordinary one would wake the runtime's monitor
-// thread, which then wakes up every 20 µs until the process is idle again.
+// The system calls made for each advert never block, so they use unix.RawSyscall6. An ordinary system call would wake
+// the runtime's monitor thread, which then wakes up every 20 µs until the process is idle again.
 type rawSocket struct {
 	file       *os.File
 	ready      *os.File                 // the epoll instance
 	poll       syscall.RawConn          // gives access to the descriptor of ready
-	isReadable func(epoll uintptr) bool // the method readable, bound only once to avoid garbage
+	isReadable func(epoll uintptr) bool // the readable method, bound once to avoid allocating
 	events     [2]unix.EpollEvent       // room for this socket and an earlySocket
 	reported   int                      // how many events the last Wait has filled
 }
@@ -42,7 +42,7 @@ func (p *port) Wait() error {
 	return nil
 }
 
-// readable reports whether there are packets or an error to receive.
+// readable polls the epoll instance without blocking, and reports whether a socket has packets or an error to receive.
 func (s *rawSocket) readable(epoll uintptr) bool {
 	// The sockets that were reported last time are no longer watched, so watch them again.
 	for _, e := range s.events[:s.reported] {
@@ -58,7 +58,8 @@ func (s *rawSocket) readable(epoll uintptr) bool {
 	return n != 0 // after an error, n is -1
 }
 
-// watchOnce makes an epoll instance report the next time that a socket is readable.
+// watchOnce makes an epoll instance report the next time that the socket fd is readable, and only that time. operation
+// is EPOLL_CTL_ADD for a new socket, or EPOLL_CTL_MOD to rearm one.
 func watchOnce(epoll, operation, fd int) error {
 	event := &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLONESHOT, Fd: int32(fd)}
 	err := unix.EpollCtl(epoll, operation, fd, event)
@@ -103,7 +104,7 @@ func newRawSocket(conn *net.IPConn, raw syscall.RawConn) (*rawSocket, error) {
 	return s, nil
 }
 
-// watch makes Wait return for packets of another socket too.
+// watch adds another socket to the epoll instance, so that port.Wait also returns when that socket has packets.
 func (s *rawSocket) watch(other syscall.RawConn) error {
 	return control(s.poll, func(epoll int) error {
 		return control(other, func(fd int) error {

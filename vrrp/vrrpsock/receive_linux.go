@@ -22,22 +22,23 @@ type mmsghdr struct {
 	len uint32
 }
 
-// receiver holds the data that Receive reuses. The batch reader of x/net would allocate two objects
-// for each packet, only to return an address that the IP header already contains.
+// receiver reads batches of packets with recvmmsg(2), reusing its buffers between calls. The batch reader in x/net
+// would allocate two objects per packet, only to return an address that's already in the IP header.
 type receiver struct {
 	early    bool // the socket is an earlySocket
 	family   vrrp.Family
 	headers  []mmsghdr
 	vectors  []unix.Iovec
-	metadata []metadata6      // only of raw IPv6 sockets
+	metadata []metadata6      // only for raw IPv6 sockets
 	n        int              // before recvmmsg: the room in packets; after it: the packets received
 	errno    unix.Errno       // the error of the last recvmmsg
 	streak   int              // the number of packets since the socket was last empty
-	recvFunc func(fd uintptr) // the method recvmmsg, bound only once to avoid garbage
+	recvFunc func(fd uintptr) // the recvmmsg method, bound once to avoid allocating
 }
 
-// floodStreak is more than the adverts of all virtual routers of a link. If so many packets arrive without a pause, the
-// process is not idle, and the runtime's monitor thread has to give its other goroutines their turns.
+// floodStreak is the number of packets in a row, without the socket running empty, that counts as a flood. It's more
+// than all the virtual routers on a link would send at once. During a flood the process isn't idle, so recvmmsg
+// switches to ordinary system calls, which wake the runtime's monitor thread so that other goroutines get to run.
 const floodStreak = 512
 
 func (r *receiver) init(family vrrp.Family) {
@@ -51,7 +52,7 @@ func (p *port) Receive(into []vrrp.Datagram) (int, error) {
 	empty := n == 0 && err == nil
 	if early := p.early.Load(); early != nil && empty {
 		n, err = early.receiver.receive(early.raw, into)
-		if errors.Is(err, unix.ENETDOWN) { // the interface went down, and the keeper notices that
+		if errors.Is(err, unix.ENETDOWN) { // the interface went down, which the Speaker's next Source call notices
 			err = nil
 		}
 	}
@@ -61,6 +62,8 @@ func (p *port) Receive(into []vrrp.Datagram) (int, error) {
 	return n, nil
 }
 
+// receive fills into with the VRRP packets waiting on socket and returns how many there are, skipping any other
+// packets. It never blocks.
 func (r *receiver) receive(socket syscall.RawConn, into []vrrp.Datagram) (int, error) {
 	for {
 		r.attach(into)
@@ -89,7 +92,7 @@ func (r *receiver) receive(socket syscall.RawConn, into []vrrp.Datagram) (int, e
 	}
 }
 
-// parse fills the datagram of message i, and returns false if that is not a VRRP packet.
+// parse fills in d from the i-th packet of the last recvmmsg call. It returns false if that isn't a usable VRRP packet.
 func (r *receiver) parse(i int, d *vrrp.Datagram) bool {
 	h := &r.headers[i]
 	controlTruncated := h.hdr.Flags&unix.MSG_CTRUNC != 0
@@ -104,7 +107,7 @@ func (r *receiver) parse(i int, d *vrrp.Datagram) bool {
 	}
 	if r.family == vrrp.IPv4 {
 		if truncated && len(received) >= rawip.Header4 {
-			// The packet is longer than the buffer, which is longer than any legal message. Cut the packet to the
+			// The packet is longer than the buffer, which is longer than any valid message. Cut the packet to the
 			// buffer's length, so that package vrrp counts it as too long.
 			const totalLengthAt = 2
 			binary.BigEndian.PutUint16(received[totalLengthAt:], uint16(len(received)))
@@ -118,7 +121,7 @@ func (r *receiver) parse(i int, d *vrrp.Datagram) bool {
 	return parseControl(metadata.control[:h.hdr.Controllen], d)
 }
 
-// attach points the headers at the buffers of the datagrams.
+// attach prepares the recvmmsg headers so that the kernel writes each packet to the Buffer of one datagram in into.
 func (r *receiver) attach(into []vrrp.Datagram) {
 	if len(r.headers) < len(into) {
 		r.headers = make([]mmsghdr, len(into))
@@ -144,7 +147,7 @@ func (r *receiver) attach(into []vrrp.Datagram) {
 	r.n = len(into)
 }
 
-// recvmmsg receives the packets that have arrived.
+// recvmmsg makes one nonblocking recvmmsg(2) call on fd, and stores the result in r.n and r.errno.
 func (r *receiver) recvmmsg(fd uintptr) {
 	call := unix.RawSyscall6
 	if r.streak == floodStreak { // an ordinary system call wakes the monitor thread
@@ -166,18 +169,18 @@ func (r *receiver) recvmmsg(fd uintptr) {
 	r.n = count
 }
 
-// metadata6 receives the data about an IPv6 message: its sender, and control messages with
-// destination and hop limit.
+// metadata6 holds what the kernel reports about an IPv6 packet instead of its header: the sender, and control messages
+// with the destination and hop limit.
 type metadata6 struct {
 	from    unix.RawSockaddrInet6
 	control [controlLen]byte
 }
 
-// controlLen is more than enough for an IPV6_PKTINFO and an IPV6_HOPLIMIT message. Each has a header of at most 16
-// octets. Their data takes 20 and 4 octets, plus padding.
+// controlLen is the size of the control message buffer. It's more than enough for an IPV6_PKTINFO and an IPV6_HOPLIMIT
+// message. Each has a header of at most 16 bytes. Their data takes 20 and 4 bytes, plus padding.
 const controlLen = 96
 
-// attach makes the kernel write to m.
+// attach points h's address and control buffers at m, so that recvmmsg fills in m.
 func (m *metadata6) attach(h *unix.Msghdr) {
 	h.Name = (*byte)(unsafe.Pointer(&m.from))
 	h.Namelen = unix.SizeofSockaddrInet6
@@ -185,7 +188,7 @@ func (m *metadata6) attach(h *unix.Msghdr) {
 	h.SetControllen(len(m.control))
 }
 
-// parseControl reads destination and hop limit, and reports whether it found both.
+// parseControl sets d's destination and TTL from the IPv6 control messages in b, and reports whether it found both.
 func parseControl(b []byte, d *vrrp.Datagram) bool {
 	var foundLimit, foundDestination bool
 	for len(b) > 0 {

@@ -15,20 +15,20 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// sender holds the data that Send and SendTo reuse. The batch writer of x/net would make an ordinary system call; see
-// rawSocket.
+// sender sends batches of messages with sendmmsg(2), reusing its buffers between calls. The batch writer in x/net would
+// make an ordinary system call, which wakes the runtime's monitor thread; see rawSocket.
 type sender struct {
 	group    netip.Addr // the family's multicast group
-	source   netip.Addr // the address in control
+	source   netip.Addr // the source address that control was built for
 	control  []byte     // the control message with the source address and interface
 	batch    []envelope
 	headers  []mmsghdr
 	sent     int              // the number of messages that the last sendmmsg has sent, if errno is 0
 	errno    unix.Errno       // the error of the last sendmmsg
-	sendFunc func(fd uintptr) // the method sendmmsg, bound only once to avoid garbage
+	sendFunc func(fd uintptr) // the sendmmsg method, bound once to avoid allocating
 }
 
-// envelope is a message and its destination, in the form of the kernel.
+// envelope is a message and its destination, in the structures that sendmmsg(2) takes. Only one of to4 and to6 is set.
 type envelope struct {
 	message unix.Iovec
 	to4     unix.RawSockaddrInet4
@@ -49,8 +49,8 @@ func (p *port) Send(source netip.Addr, messages [][]byte) (int, error) {
 	return p.write(source)
 }
 
-// SendTo implements vrrp.Port. If a message cannot be sent through the interface that its field Via names, SendTo
-// uses the port's interface instead.
+// SendTo implements vrrp.Port. If a message cannot be sent through the interface named in its Via field, SendTo uses
+// the port's interface instead.
 func (p *port) SendTo(source netip.Addr, messages []vrrp.Outgoing) (int, error) {
 	for sent := 0; sent < len(messages); {
 		rest := messages[sent:]
@@ -85,6 +85,8 @@ func countSameWay(messages []vrrp.Outgoing) int {
 	return n
 }
 
+// sendTo sends messages through the raw socket, ignoring their Via fields. A message without a destination goes to the
+// multicast group.
 func (p *port) sendTo(source netip.Addr, messages []vrrp.Outgoing) (int, error) {
 	p.sender.begin(source, p.index)
 	for _, m := range messages {
@@ -107,7 +109,8 @@ func (s *sender) add(message []byte, to netip.Addr) {
 	s.batch = append(s.batch, e)
 }
 
-// write hands the batch to the kernel.
+// write sends the batch in p.sender and returns how many messages were sent. It reports EPERM as vrrp.ErrFirewall.
+// source is only used in the error text.
 func (p *port) write(source netip.Addr) (int, error) {
 	s := &p.sender
 	err := p.raw.Control(s.sendFunc)
@@ -124,8 +127,8 @@ func (p *port) write(source netip.Addr) (int, error) {
 	return 0, fmt.Errorf("sending on %s from %s: %w", p.ifname, source, err)
 }
 
-// sendmmsg sends the batch. It does not wait for room in a stuck device queue, because that would delay all other
-// links.
+// sendmmsg makes one sendmmsg(2) call for the batch, and stores the result in s.sent and s.errno. It doesn't wait for
+// room in a stuck device queue, because that would delay adverts on all other interfaces.
 func (s *sender) sendmmsg(fd uintptr) {
 	s.headers = s.headers[:0]
 	for i := range s.batch {
@@ -148,7 +151,7 @@ func (s *sender) sendmmsg(fd uintptr) {
 	s.errno = errno
 }
 
-// begin starts an empty batch of messages from a source address.
+// begin starts an empty batch of messages to be sent from source, through the interface with the given index.
 func (s *sender) begin(source netip.Addr, index int) {
 	s.batch = s.batch[:0]
 	switch {

@@ -1,6 +1,3 @@
-// Package vrrpsock sends and receives VRRP packets on Linux interfaces. It implements
-// [vrrp.Network] with one raw socket for each interface and family, and sends many adverts with
-// one system call.
 package vrrpsock
 
 import (
@@ -9,12 +6,12 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Network gives access to the interfaces of this host, in the network namespace of the thread
-// that calls Open. Pass it to vrrp.NewSpeaker.
+// Network implements [vrrp.Network] for this host's interfaces, in the network namespace of the thread that calls Open.
+// The zero value is ready to pass to [vrrp.NewSpeaker].
 type Network struct {
-	// Deposit, if not nil, is called with the descriptor of each packet socket, so that another
-	// process can keep a duplicate. Each duplicate lets this process end 10 to 20 ms earlier,
-	// because the kernel then does not have to close the socket at exit.
+	// Deposit, if not nil, is called with the descriptor of each packet socket, so that another process can keep a
+	// duplicate. Each duplicate lets this process exit 10 to 20 ms sooner, because the kernel then doesn't have to
+	// close the socket on exit.
 	Deposit func(fd int)
 }
 
@@ -22,7 +19,7 @@ type Network struct {
 // needs CAP_NET_RAW.
 func (n Network) Open(ifname string) (vrrp.Port, error) { return n.open(ifname, vrrp.IPv4) }
 
-// Open6 opens an IPv6 socket, under the same conditions.
+// Open6 opens an IPv6 socket on an interface, with the same requirements as Open.
 func (n Network) Open6(ifname string) (vrrp.Port, error) { return n.open(ifname, vrrp.IPv6) }
 
 // Timer returns a timer that uses the kernel's timerfd, because it is more punctual than a timer of the Go runtime.

@@ -25,15 +25,15 @@ func usableFlags(flags uint32) bool {
 	return !tentative || optimistic
 }
 
-// address6 is the kernel's record of an address.
+// address6 is what the kernel reports about one of an interface's IPv6 addresses.
 type address6 struct {
 	address netip.Addr
 	usable  bool   // adverts can come from it
 	created uint32 // in 1/100 s since the host was started
 }
 
-// readAddress6 reads one address of an interface, and fails if the interface does not have it. With a thousand virtual
-// addresses, listing all addresses every second would produce a lot of garbage.
+// readAddress6 asks the kernel about a single IPv6 address on the interface with the given index, and fails if the
+// interface doesn't have it. With a thousand VIPs, listing all addresses every second would produce a lot of garbage.
 func readAddress6(index int, a netip.Addr) (address6, error) {
 	conn, err := netlink.Dial(unix.NETLINK_ROUTE, nil)
 	if err != nil {
@@ -54,7 +54,8 @@ func readAddress6(index int, a netip.Addr) (address6, error) {
 	return parseAddressReply(replies, index)
 }
 
-// parseAddressReply reads the reply to the request of readAddress6.
+// parseAddressReply decodes the kernel's reply to an RTM_GETADDR request for one address. The address is only marked
+// usable if it's on the interface with the given index.
 func parseAddressReply(replies []netlink.Message, index int) (a address6, err error) {
 	if len(replies) == 0 || !isAddressMessage(replies[0]) {
 		return a, errors.New("reading a netlink reply: it has no address")
@@ -78,9 +79,10 @@ func isAddressMessage(m netlink.Message) bool {
 	return m.Header.Type == unix.RTM_NEWADDR && len(m.Data) >= unix.SizeofIfAddrmsg
 }
 
-// rejoin keeps the port in the multicast group. The kernel disables IPv6 on an interface while its MTU is below 1280,
-// and forgets the groups that sockets have joined there. When the kernel enables IPv6 again, it recreates the source
-// address. So a changed creation time shows that the port must join the group again.
+// rejoin joins the IPv6 multicast group again if the kernel may have dropped the membership. The kernel disables IPv6
+// on an interface while its MTU is below 1280, and forgets the groups that sockets have joined there. When the kernel
+// enables IPv6 again, it recreates the source address. So a changed creation time shows that the port must join the
+// group again.
 func (p *port) rejoin(source netip.Addr) {
 	current, err := readAddress6(p.index, source)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// timer is a timer of the kernel that also notices suspensions.
+// timer implements vrrp.Timer with a kernel timer (timerfd), and detects when the host has been suspended.
 type timer struct {
 	alarm.Timer
 	sleep
@@ -17,9 +17,9 @@ type timer struct {
 
 func newTimer() vrrp.Timer { return &timer{Timer: alarm.Kernel(), sleep: newSleep()} }
 
-// sleep measures how long this machine was suspended. After a suspension the wall clock, which can be read without a
-// system call, is ahead of the monotonic clock. But the wall clock also jumps when it is set, so Slept takes each
-// jump only as a reason to measure again.
+// sleep measures how long this host has been suspended. A suspension puts the wall clock ahead of the monotonic clock,
+// which can be detected without a system call. But the wall clock also jumps when it's set, so Slept only treats a jump
+// as a reason to measure again.
 type sleep struct {
 	began time.Time
 	ahead time.Duration // how much the wall clock has gained on the monotonic clock since the start
@@ -46,8 +46,8 @@ func (s *sleep) Slept() time.Duration {
 	return s.slept
 }
 
-// measure compares the clock that continues during a suspension with the one that stands still.
-// A delay between the two readings makes the result smaller, never larger.
+// measure updates s.slept by comparing CLOCK_BOOTTIME, which keeps running during a suspension, with the monotonic
+// clock, which doesn't. A delay between the two readings can only make the result smaller.
 func (s *sleep) measure() {
 	var boot unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &boot); err != nil {
