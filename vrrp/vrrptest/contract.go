@@ -11,8 +11,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Endpoint is a host for Contract. It has one interface with exactly two addresses: first the address in Virtual,
-// then the address in Real. Both are IPv4, or both are link-local IPv6; Contract tests that family.
+// Endpoint is one of the two hosts that [Contract] tests with. Its interface must have exactly two addresses, Virtual
+// first and Real second. Both must be IPv4 or both link-local IPv6, which decides the family that Contract tests.
 type Endpoint struct {
 	vrrp.Network
 	Interface string
@@ -23,8 +23,9 @@ type Endpoint struct {
 // group returns the multicast group of the endpoint's family.
 func (e Endpoint) group() netip.Addr { return vrrp.FamilyOf(e.Real).Group() }
 
-// Contract tests an implementation of vrrp.Network and vrrp.Port with two hosts on one segment.
-// Both the LAN of this package and the sockets of package vrrpsock must pass it.
+// Contract checks that an implementation of [vrrp.Network] and [vrrp.Port] behaves as a Speaker expects. Each subtest
+// calls hosts to get two hosts on the same segment. Both this package's [LAN] and the real sockets in package vrrpsock
+// must pass it.
 func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 	open := func(t *testing.T, e Endpoint) vrrp.Port {
 		t.Helper()
@@ -209,13 +210,14 @@ func Contract(t *testing.T, hosts func(t *testing.T) (a, b Endpoint)) {
 	})
 }
 
-// collectOne returns a copy of the next datagram.
+// collectOne waits for the next datagram on p and returns a copy of it; see collect.
 func collectOne(t *testing.T, p vrrp.Port) vrrp.Datagram {
 	t.Helper()
 	return collect(t, p, 1)[0]
 }
 
-// collect returns copies of the next n datagrams.
+// collect waits until p has received at least n datagrams, and returns copies of them. It fails the test if that takes
+// more than 10 seconds.
 func collect(t *testing.T, p vrrp.Port, n int) []vrrp.Datagram {
 	t.Helper()
 	stop := time.AfterFunc(10*time.Second, func() { _ = p.Close() })
@@ -236,7 +238,7 @@ func collect(t *testing.T, p vrrp.Port, n int) []vrrp.Datagram {
 	return all
 }
 
-// must ends the test after an error.
+// must stops the test if err isn't nil.
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

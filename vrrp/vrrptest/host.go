@@ -20,18 +20,19 @@ const queueLen = 512
 // vridStart is the offset of the VRID in a message.
 const vridStart = 1
 
-// Host is a machine on a LAN. It implements vrrp.Network.
+// Host is a simulated machine with one interface on a [LAN]. It implements [vrrp.Network], so you can pass it to
+// [vrrp.NewSpeaker]. Its other methods inject faults and inspect its ports.
 type Host struct {
 	lan       *LAN
 	name      string
 	ifname    string
-	up        bool // the cable is connected, see SetCable
-	gone      bool // the interface was removed, see SetExists
-	sendError error
+	up        bool                 // the cable is connected, see SetCable
+	gone      bool                 // the interface was removed, see SetExists
+	sendError error                // see FailSends
 	failTo    map[netip.Addr]error // by destination: the error of sending there
-	recvError error
-	starved   bool          // Wait does not return, see Starve
-	slept     time.Duration // the sum of all suspensions, see Sleep
+	recvError error                // see FailReceives
+	starved   bool                 // Wait does not return, see Starve
+	slept     time.Duration        // the sum of all suspensions, see Sleep
 	addresses []netip.Addr
 	pending   []netip.Addr // the addresses that cannot be sent from yet, see SetPending
 	ports     []*port
@@ -42,13 +43,13 @@ func (h *Host) SetAddresses(addresses ...netip.Addr) {
 	h.lan.locked(func() { h.addresses = addresses })
 }
 
-// SetPending replaces the addresses that the interface cannot send from yet, see
-// vrrp.ErrSourcePending.
+// SetPending replaces the addresses that the interface can't send from yet, as if the kernel were still checking them
+// for duplicates; see [vrrp.ErrSourcePending].
 func (h *Host) SetPending(addresses ...netip.Addr) {
 	h.lan.locked(func() { h.pending = addresses })
 }
 
-// SetExists removes the interface or creates it again. As on Linux, ports that were open stay
+// SetExists removes the interface or creates it again. As on Linux, ports that were open when it was removed stay
 // unusable.
 func (h *Host) SetExists(exists bool) {
 	h.lan.mu.Lock()
@@ -62,13 +63,12 @@ func (h *Host) SetExists(exists bool) {
 	}
 }
 
-// SetCable connects or disconnects the cable. Without it, nothing is sent or received, and no
-// call fails.
+// SetCable plugs the host's cable in or pulls it out. While it's out, nothing is sent or received, but no call fails.
 func (h *Host) SetCable(in bool) {
 	h.lan.locked(func() { h.up = in })
 }
 
-// FailSends makes every Send fail with err, until it is called with nil.
+// FailSends makes every Send and SendTo on the host's ports fail with err, until it's called again with nil.
 func (h *Host) FailSends(err error) {
 	h.lan.locked(func() { h.sendError = err })
 }
@@ -78,12 +78,13 @@ func (h *Host) FailSendsTo(destination netip.Addr, err error) {
 	h.lan.locked(func() { h.failTo[destination] = err })
 }
 
-// FailReceives makes Wait return and every Receive fail with err, until it is called with nil.
+// FailReceives makes Wait return and every Receive fail with err on the host's ports, until it's called again with nil.
 func (h *Host) FailReceives(err error) {
 	h.changeWait(func() { h.recvError = err })
 }
 
-// Starve keeps Wait from returning, as if the waiting goroutine got no CPU time.
+// Starve, while on, keeps Wait on the host's ports from returning for received datagrams, as if the waiting goroutine
+// got no CPU time.
 func (h *Host) Starve(on bool) {
 	h.changeWait(func() { h.starved = on })
 }
@@ -104,7 +105,7 @@ func (h *Host) OpenPorts() (n int) {
 	return n
 }
 
-// Listening returns the number of open ports that receive a VRID.
+// Listening returns the number of open ports whose filter lets the given VRID through.
 func (h *Host) Listening(vrid uint8) int {
 	h.lan.mu.Lock()
 	defer h.lan.mu.Unlock()
@@ -121,6 +122,7 @@ func (h *Host) Open6(ifname string) (vrrp.Port, error) { return h.open(ifname, v
 // Timer implements vrrp.Network.
 func (h *Host) Timer() vrrp.Timer { return timer{Timer: vrrp.NewTimer(), host: h} }
 
+// timer is a Go runtime timer that reports the suspensions simulated with Host.Sleep.
 type timer struct {
 	vrrp.Timer
 	host *Host
@@ -158,8 +160,8 @@ func (h *Host) open(ifname string, family vrrp.Family) (vrrp.Port, error) {
 	return p, nil
 }
 
-// deliver queues a datagram at every port of its family; the caller holds the
-// lock.
+// deliver queues a datagram on each of the host's ports of the same family, unless the cable is out. The caller must
+// hold the LAN's lock.
 func (h *Host) deliver(d *vrrp.Datagram) {
 	if !h.up {
 		return
@@ -181,8 +183,8 @@ type port struct {
 	ended  bool       // Close was called
 	vrids  vrrp.VRIDs // the VRIDs to receive
 
-	// slots is a ring of the queued datagrams, each with its octets in its Buffer. The oldest one has the index first,
-	// and used is their number.
+	// slots is a ring buffer of queued datagrams, each with its bytes in its own Buffer. first is the index of the
+	// oldest one, and used is how many there are.
 	slots       []vrrp.Datagram
 	first, used int
 }
@@ -206,7 +208,7 @@ func (p *port) Source(rule vrrp.SourceRule) (netip.Addr, error) {
 	return source, nil
 }
 
-// prefixes returns the addresses of the port's family, as prefixes of full length.
+// prefixes returns those of the addresses that belong to the port's family, as /32 or /128 prefixes.
 func (p *port) prefixes(addresses []netip.Addr) (own []netip.Prefix) {
 	for _, a := range addresses {
 		if vrrp.FamilyOf(a) == p.family {
@@ -226,6 +228,7 @@ func (p *port) SendTo(source netip.Addr, messages []vrrp.Outgoing) (int, error) 
 	return p.send(source, len(messages), func(i int) vrrp.Outgoing { return messages[i] })
 }
 
+// send implements Send and SendTo for n messages, which it gets by calling message with each index.
 func (p *port) send(source netip.Addr, n int, message func(i int) vrrp.Outgoing) (int, error) {
 	l := p.host.lan
 	l.mu.Lock()
@@ -290,7 +293,8 @@ func (p *port) Close() error {
 	return nil
 }
 
-// enqueue copies a datagram into the ring, if there is room.
+// enqueue copies a datagram into the port's queue and wakes Wait. It drops the datagram if the queue is full or its
+// VRID is filtered out.
 func (p *port) enqueue(d *vrrp.Datagram) {
 	vrid := uint8(0) // if the message is too short to have one
 	if len(d.Payload) > vridStart {

@@ -1,8 +1,3 @@
-// Package vrrptest is an in-memory network segment for VRRP: hosts whose ports
-// exchange datagrams with delay, loss, duplication and partition.
-//
-// It works inside a testing/synctest bubble. Like a network card it never blocks, and drops
-// datagrams when a queue is full.
 package vrrptest
 
 import (
@@ -14,9 +9,9 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Frame is one datagram as it was sent.
+// Frame is a sent datagram, as passed to the [LAN.Tap] callback.
 type Frame struct {
-	From        string // host
+	From        string // the name of the sending host
 	At          time.Time
 	Source      netip.Addr
 	Destination netip.Addr
@@ -24,7 +19,7 @@ type Frame struct {
 	Message     []byte
 }
 
-// LAN is a network segment. Its methods may be called at any time, from any goroutine.
+// LAN is a simulated network segment. Its methods may be called at any time, from any goroutine.
 type LAN struct {
 	mu         sync.Mutex // guards the following fields and the hosts
 	hosts      []*Host
@@ -37,7 +32,7 @@ type LAN struct {
 	tap        func(Frame)
 }
 
-// NewLAN returns a segment without hosts. It delivers every datagram at once.
+// NewLAN returns a segment without hosts. By default it delivers every datagram immediately and exactly once.
 func NewLAN() *LAN { return &LAN{copies: 1} }
 
 // Host adds a host with one interface, which is up and has the given addresses.
@@ -61,13 +56,13 @@ func (l *LAN) locked(change func()) {
 	change()
 }
 
-// SetDelay delays all later datagrams.
+// SetDelay delays the delivery of every datagram sent from now on by d.
 func (l *LAN) SetDelay(d time.Duration) {
 	l.locked(func() { l.delay = d })
 }
 
-// SetLoss drops later datagrams for which the function lose returns true. The function is called for each datagram
-// and receiver. If it is nil, no datagrams are dropped.
+// SetLoss drops datagrams for which lose returns true. lose is called for each datagram and receiver, with the names of
+// the sending and receiving hosts. If it's nil, it drops nothing.
 func (l *LAN) SetLoss(lose func(from, to string) bool) {
 	l.locked(func() { l.lose = lose })
 }
@@ -77,17 +72,18 @@ func (l *LAN) SetFamilyLoss(lose func(from, to string, family vrrp.Family) bool)
 	l.locked(func() { l.loseFamily = lose })
 }
 
-// SetCopies delivers each later datagram n times.
+// SetCopies makes the LAN deliver each datagram n times from now on.
 func (l *LAN) SetCopies(n int) {
 	l.locked(func() { l.copies = n })
 }
 
-// SetLoopback makes hosts receive their own datagrams.
+// SetLoopback sets whether hosts receive their own datagrams. By default they don't.
 func (l *LAN) SetLoopback(on bool) {
 	l.locked(func() { l.loopback = on })
 }
 
-// Partition splits the segment into groups of hosts. A host without a group reaches no other.
+// Partition splits the segment into groups, each given as a list of host names. Hosts only reach others in the same
+// group, and a host that's in no group reaches no other host.
 func (l *LAN) Partition(groups ...[]string) {
 	l.locked(func() { l.partition = groups })
 }
@@ -101,7 +97,7 @@ func (l *LAN) Tap(fn func(Frame)) {
 	l.locked(func() { l.tap = fn })
 }
 
-// Inject delivers a datagram with any content to all hosts at once.
+// Inject immediately delivers an arbitrary datagram to all hosts, regardless of any delay, loss or partition.
 func (l *LAN) Inject(d vrrp.Datagram) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,7 +106,8 @@ func (l *LAN) Inject(d vrrp.Datagram) {
 	}
 }
 
-// send delivers a message to its receivers; the caller holds the lock.
+// send passes a message to the tap and then to each host it's addressed to, applying the LAN's partition, loss,
+// duplication and delay. The caller must hold the lock.
 func (l *LAN) send(from *Host, source netip.Addr, o vrrp.Outgoing) {
 	destination := o.To
 	message := o.Message
