@@ -9,50 +9,63 @@ import (
 )
 
 const (
-	// noResultAfter is for how long the checks of a tracker may be inconclusive before its node is unsure.
+	// noResultAfter is the minimum time for which a tracker's checks must be inconclusive before Tracker.NoResult
+	// reports it. It's also how long a new master stays before it hands over for that reason.
 	noResultAfter = 30 * time.Second
-	// peakWindow is how far from a timeout the other signs of a peak may be.
+	// peakWindow is how close to a tracker's timeout the other signs of a load spike must be: the server's recovery,
+	// and the tracker's failure on another node.
 	peakWindow = time.Minute
-	// patienceLasts is for how long a tracker stays patient, if another node could serve instead.
+	// patienceLasts is how long a tracker keeps its longer timeout after a load spike. Slow answers extend that only
+	// while no other node could serve instead.
 	patienceLasts = 10 * time.Minute
-	// hangFoundWithin is how long a patient tracker needs to find a server that hangs. It leaves time for an election.
+	// hangFoundWithin is the time in which a tracker with a raised timeout must still detect a hung server. Together
+	// with the election, a hang then costs less than half a minute.
 	hangFoundWithin = 25 * time.Second
-	// slowLasts is for how long a server counts as slow after a slow answer.
+	// slowLasts is how long Tracker.Slow stays true after a slow answer, so that the warning doesn't flicker.
 	slowLasts = 15 * time.Second
 )
 
-// Tracker is what the policy remembers of the checks of one tracker. It has to outlive the process.
+// Tracker is what the policy remembers about one tracker's checks, in order to recognize load spikes and checks that
+// get no result. The director saves it for the process that replaces it.
 //
-// In a peak of load, the master's server times out, and answers again once the clients have left. They then make the
-// next server fail, so the move has not helped. A tracker that has seen all of this becomes patient: its checks get a
-// longer timeout. Any other failure counts as before.
+// In a load spike, the master's server times out, the VIP moves, and the server recovers once the clients have left.
+// The clients then overload the server on the next node, so the move hasn't helped. A tracker that has seen this whole
+// sequence becomes "patient", which means that its checks get a longer timeout. Other kinds of failure, such as a
+// refused connection, count just as quickly as before.
 type Tracker struct {
-	// TimedOutAt is when timeouts took the tracker down on this master. It is zero after any other result.
+	// TimedOutAt is when timeouts took the tracker down while this node was master. It's cleared when the tracker is up
+	// again or fails in another way.
 	TimedOutAt time.Time `json:"timed_out_at,omitzero"`
-	// BusyAt is a recent TimedOutAt after which the server has answered again by itself.
+	// BusyAt is the last TimedOutAt from which the server recovered without a restart, which suggests that it was only
+	// overloaded. It's cleared after peakWindow.
 	BusyAt time.Time `json:"busy_at,omitzero"`
-	// PatientSince is zero unless the tracker is patient.
+	// PatientSince is when the tracker's timeout was raised, or zero while the configured timeout applies.
 	PatientSince time.Time `json:"patient_since,omitzero"`
-	// SlowAt is when a check last took longer than its configured timeout. It is zero unless the tracker is patient.
+	// SlowAt is when a check last took longer than the configured timeout. It's only set while the timeout is raised.
 	SlowAt time.Time `json:"slow_at,omitzero"`
-	// InconclusiveSince is since when its checks have had no result. It is zero otherwise.
+	// InconclusiveSince is when the tracker's checks stopped producing results, or zero if the last one had a result.
 	InconclusiveSince time.Time `json:"inconclusive_since,omitzero"`
 }
 
-// Observation is what a node knows of a tracker at one moment.
+// Observation is the input of Tracker.Next: what this node currently knows about one tracker.
 type Observation struct {
-	Now     time.Time
+	Now time.Time
+	// Verdict is the current state of the tracker's check on this node.
 	Verdict healthcheck.Verdict
-	Master  bool // this node has the addresses
-	// FailedElsewhere is Now while the tracker fails on another node, or no other node could take over. Otherwise it is
-	// when the tracker last failed on another master, or zero.
+	// Master is true if this node holds the VIPs of a virtual router that uses the tracker.
+	Master bool
+	// FailedElsewhere equals Now while moving the VIP wouldn't help, because the tracker is failing on another node or
+	// no other node could take over. Otherwise it's when the tracker last failed on another master, or zero if it never
+	// did.
 	FailedElsewhere time.Time
 }
 
-// Next returns the memory of a tracker with a check after an observation.
+// Next returns the tracker's memory updated with an observation, which may raise its timeout or restore the configured
+// one. t.Check must not be nil.
 func (m Tracker) Next(t config.Tracker, o Observation) Tracker {
 	m.InconclusiveSince = trueSince(m.InconclusiveSince, isInconclusive(o.Verdict), o.Now)
-	m.PatientSince = cmp.Or(m.PatientSince, m.SlowAt) // release 0.7.0 saves only the latter
+	// State saved by release 0.7.0 has SlowAt but no PatientSince.
+	m.PatientSince = cmp.Or(m.PatientSince, m.SlowAt)
 	switch {
 	case !mayBeBusy(t):
 	case m.PatientSince.IsZero():
@@ -65,14 +78,17 @@ func (m Tracker) Next(t config.Tracker, o Observation) Tracker {
 	return m
 }
 
-// staysPatient reports whether the patience continues. Slow answers prolong it only while its end would leave the
-// clients without any node.
+// staysPatient reports whether the tracker keeps its raised timeout. That normally ends after patienceLasts. Slow
+// answers extend it only while no other node could serve, because otherwise a node that's always slow would keep the
+// VIP forever.
 func (m Tracker) staysPatient(o Observation) bool {
 	noAlternative := o.FailedElsewhere.Equal(o.Now)
 	return within(patienceLasts, m.PatientSince, o.Now) || (noAlternative && within(patienceLasts, m.SlowAt, o.Now))
 }
 
-// watchForPeak is Next for a tracker that is not patient.
+// watchForPeak looks for the signs of a load spike while the tracker still has its configured timeout. It sets
+// PatientSince once the server has timed out on this master and recovered, and o.FailedElsewhere shows that moving the
+// VIP doesn't help.
 func (m Tracker) watchForPeak(o Observation) Tracker {
 	v := o.Verdict
 	timedOut := v.Status == healthcheck.Down && v.Reason == healthcheck.ReasonTimeout
@@ -98,7 +114,8 @@ func (m Tracker) watchForPeak(o Observation) Tracker {
 	return m
 }
 
-// Timeout returns the timeout for the checks of a tracker.
+// Timeout returns the timeout to use for the tracker's checks. That's the configured one, except after a load spike,
+// when it's raised as far as hangFoundWithin allows.
 func (m Tracker) Timeout(t config.Tracker) time.Duration {
 	if m.PatientSince.IsZero() {
 		return t.Check.Timeout
@@ -107,23 +124,25 @@ func (m Tracker) Timeout(t config.Tracker) time.Duration {
 	return max(t.Check.Timeout, patient.Truncate(100*time.Millisecond))
 }
 
-// Slow reports whether only its patience keeps the tracker up.
+// Slow reports whether a recent check took longer than the configured timeout, so that only the raised timeout is
+// keeping the tracker up.
 func (m Tracker) Slow(now time.Time) bool { return within(slowLasts, m.SlowAt, now) }
 
-// NoResult reports whether the checks of a tracker have been inconclusive for long: for longer than a failure would need
-// to count.
+// NoResult reports whether the tracker's checks have been inconclusive for noResultAfter, and also for as long as
+// failing checks would take to bring it down.
 func (m Tracker) NoResult(t config.Tracker, now time.Time) bool {
 	untilDown := time.Duration(t.Check.Fall) * t.Check.Every
 	return !m.InconclusiveSince.IsZero() && now.Sub(m.InconclusiveSince) >= max(noResultAfter, untilDown)
 }
 
-// mayBeBusy reports whether the clients of this node can make a tracker time out.
+// mayBeBusy reports whether client load could make a tracker time out. That's true of checks of a server on this host,
+// and of scripts.
 func mayBeBusy(t config.Tracker) bool {
 	asksServer := t.Kind == config.TrackCheck && t.OfServer()
 	return asksServer || t.Kind == config.TrackScript
 }
 
-// isInconclusive reports whether the last check could not be made.
+// isInconclusive reports whether the last check couldn't be carried out, so that it says nothing about the server.
 func isInconclusive(v healthcheck.Verdict) bool {
 	switch v.Reason {
 	case healthcheck.ReasonCannot, healthcheck.ReasonResources, healthcheck.ReasonPanic:

@@ -1,0 +1,52 @@
+// Package policy decides whether this node replaces a running master, when it does so, and why.
+//
+// The rules are all behind one pure function, [Decide], which takes a [Situation] and returns a [Decision] for one
+// virtual router. Package elections calls it for the running daemon and keeps its [Memory] between calls. Commands,
+// the handling of systemd units, the status and haldir check rely on the same function, so they all agree.
+//
+// The policy never delays the takeover from a master that has gone silent or resigned. The speaker (package vrrp)
+// handles that on its own. It also carries out preemptions and runs their timers, following Decision.Params.
+//
+// # Why a node didn't take over
+//
+// If the master's adverts had stopped and no other backup won, look for something that kept the node out of the
+// election, such as maintenance, a failed tracker or a link that was down. Packages eligibility and hindrance cover
+// those causes.
+//
+// If the master was running, Decision.Reason has the answer. The first line that matches decides:
+//
+//	NotBackup     stays      this node is the master, or is out of the election
+//	NoMaster      stays      it doesn't know of a master
+//	NotHigher     stays      its priority is no higher than the master's
+//	LastResort    no delay   the master has dropped to priority 1
+//	Ceded         stays      it handed over on request, and the master's priority hasn't dropped further than its own
+//	Owner         no delay   its priority is 255
+//	Ordered       no delay   an operator asked for the move, as with haldir failback
+//	Incomplete    stays      it skipped part of its config (which also rules out LastResort and Owner)
+//	NoPreemption  stays      the config has preempt = false
+//	Worse         stays      the master is healthy, and clients would lose something on this node
+//	Stalled       no delay   it has just lost its role in a freeze, and its connections can still survive
+//
+// If none matches, the node takes over after the longest of these waits, each of which has a time limit:
+//
+//	Higher        preempt_delay
+//	Unchecked     for the first health checks of its real servers
+//	CatchingUp    for fresh health results and the IPVS connection table
+//	Untested      for the firewall tests on both nodes
+//	NoMessage     for a status message from the master
+//
+// Even then, if the master is running systemd units, the node doesn't preempt. It asks the master to stop them and
+// hand over ([Ask]).
+//
+// # Safeguards only protect a healthy master
+//
+// A safeguard may warn, refuse a command, or delay a move away from a healthy master. Once one of the master's
+// trackers fails, the configured priorities decide, because otherwise a minor problem on the backup could keep the VIP
+// on a dead proxy. TestFileDecidesBesideAFailingMaster holds Decide to this rule and lists the exceptions.
+//
+// Only one thing can delay the tracker's failure itself. After evidence of a load spike (a "peak" in the names here),
+// a [Tracker] becomes "patient" and gets a longer timeout for a limited time. So a backup may also be staying put
+// because the master's tracker hasn't failed yet.
+//
+// docs/decisions/moves.md describes the case behind each rule, and where each timeout comes from.
+package policy
