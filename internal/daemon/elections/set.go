@@ -1,5 +1,16 @@
-// Package elections gathers what package policy needs to know about each virtual router of this node, and keeps its
-// decisions. It has no rules of its own. docs/decisions/moves.md explains those of the policy.
+// Package elections connects package policy, which decides whether this node replaces a running master, to the
+// director's loop. It gathers the policy's inputs for each of this node's virtual routers and keeps the resulting
+// decisions. The rules themselves are all in package policy, and docs/decisions/moves.md explains them.
+//
+// The director passes in the master's adverts with [Set.HearAdvert], the other nodes' status messages with [Set.Hear],
+// and the trackers' check results with [Set.WatchTrackers]. [Set.Advance] then builds a policy.Situation for each
+// router and stores the answer in Set.Decisions. If the answer depends on how the nodes compare, Advance gets that
+// comparison from package eligibility and asks again. It doesn't do so up front, because comparing is expensive.
+//
+// To find out why this node isn't replacing a master, look at the Reason in the router's decision.
+//
+// In this package, a "successor" is another node that could take over from this one, and a "target" is the ID of a
+// tracker's check. A tracker is "patient" while its timeout is raised after a load spike; see policy.Tracker.
 package elections
 
 import (
@@ -16,11 +27,14 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Set owns the decisions about the virtual routers of this node.
+// Set holds the policy's current decision for each of this node's virtual routers, along with the inputs that have to
+// be remembered between decisions.
 type Set struct {
-	// Decisions has an entry for each router in View.Own, by its name. It is read only.
+	// Decisions has an entry for each virtual router that this node runs (View.Own), keyed by name. Callers must not
+	// modify it.
 	Decisions map[string]policy.Decision
 
+	// Trackers is the result of the last call of WatchTrackers.
 	Trackers Trackers
 
 	masters    masters
@@ -28,15 +42,16 @@ type Set struct {
 	due        time.Time // see Next
 }
 
-// Units reports on the units of a router.
+// Units tells Advance about the systemd units that may only run on a virtual router's master.
 type Units interface {
-	// RunElsewhere reports whether they run on another node, or might.
+	// RunElsewhere reports whether the router's units are running on another node, or might be.
 	RunElsewhere(router string) bool
-	// KeepsRole reports whether a master that is ineligible has to wait for them to stop.
+	// KeepsRole reports whether this node, a master that has become ineligible, must keep its role until the router's
+	// units have stopped.
 	KeepsRole(v nodeview.View, router string) bool
 }
 
-// New returns a set without decisions.
+// New returns an empty Set. It has no decisions until the first call of Advance.
 func New() *Set {
 	return &Set{
 		Decisions: make(map[string]policy.Decision),
@@ -44,32 +59,35 @@ func New() *Set {
 	}
 }
 
-// Next returns when Advance is due. Zero means only after a change of the node.
+// Next returns when Advance has to be called next. Zero means that it's only needed once this node's state changes.
 func (e *Set) Next() time.Time { return e.due }
 
-// TakeBack orders this node to become master of some routers. It replaces the previous order.
+// TakeBack orders this node to become master of the named routers without delay, as for haldir failback. Each call
+// replaces the previous order, so nil cancels it.
 func (e *Set) TakeBack(routers []string, now time.Time) {
 	e.takingBack = routers
 	e.due = now
 }
 
-// TakesBack reports whether this node has the order to become master of any router.
+// TakesBack reports whether an order from TakeBack is in effect.
 func (e *Set) TakesBack() bool { return len(e.takingBack) > 0 }
 
-// Hear makes Advance due if a message has news. It must be called after each message.
+// Hear reads the other nodes' status messages from v, and makes Advance due if one is new or a node has gone silent.
+// Call it after each message.
 func (e *Set) Hear(v nodeview.View) {
 	if news := e.masters.read(v); news {
 		e.due = v.Now
 	}
 }
 
-// HearAdvert records the priority that a backup hears from its master.
+// HearAdvert records the priority that this backup heard in its master's advert, and makes Advance due.
 func (e *Set) HearAdvert(p vrrp.MasterPriority, now time.Time) {
 	e.masters.advertised[p.Router] = p
 	e.due = now
 }
 
-// Advance renews the decisions. It calls the function facts only if a move is near.
+// Advance asks the policy for a new decision about each of this node's virtual routers, and drops the decisions about
+// routers that it no longer runs. It calls facts at most once, and only if a decision depends on comparing the nodes.
 func (e *Set) Advance(v nodeview.View, units Units, facts func() eligibility.Facts) {
 	e.masters.read(v)
 	e.due = time.Time{}
@@ -90,6 +108,8 @@ func (e *Set) Advance(v nodeview.View, units Units, facts func() eligibility.Fac
 		case otherTakesBack && s.Node.State == vrrp.Master:
 			s.Order = policy.GiveBack
 		}
+		// Decide without the expensive comparison first. Both calls start from the same memory, so the first one leaves
+		// no trace if it's repeated.
 		d := policy.Decide(s)
 		if d.Compares {
 			s.Comparison = comparer.compare(name)
@@ -106,7 +126,8 @@ func (e *Set) Advance(v nodeview.View, units Units, facts func() eligibility.Fac
 	}
 }
 
-// GiveWay returns the routers that this master should hand over now, and records that attempt.
+// GiveWay returns the routers that this master should hand over now because a tracker has no result. It records the
+// attempt, so that the policy waits a while before asking for another one.
 func (e *Set) GiveWay(v nodeview.View) (routers []config.VRRP) {
 	for i := range v.Own {
 		name := v.Own[i].Name
@@ -119,7 +140,8 @@ func (e *Set) GiveWay(v nodeview.View) (routers []config.VRRP) {
 	return routers
 }
 
-// Waited returns for how long a backup has been waiting to replace its master.
+// Waited returns how much of its delay this backup has already spent waiting to replace a router's master. It's zero if
+// the node isn't waiting.
 func (e *Set) Waited(router string, now time.Time) time.Duration {
 	since := e.Decisions[router].Memory.WaitingSince
 	if since.IsZero() {

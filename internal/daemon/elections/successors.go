@@ -8,26 +8,28 @@ import (
 	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
-// successors records whether the other nodes report that they take part in an election.
+// successors records, for each virtual router that another node reports, whether that node could take the router over.
 type successors map[candidate]bool
 
 // candidate identifies a virtual router on another node, by the RunID of that node and the name of the router.
 type candidate struct{ run, router string }
 
-// exist reports whether another node could take over if this one gave up a router. In doubt it could, so that the
-// timeouts of the file apply.
+// exist reports whether another node could take over if this one gave up a router. When in doubt it says yes, so that
+// trackers keep their configured timeouts.
 func (s successors) exist(v nodeview.View, router string) bool {
-	if v.FollowsLeader(router) { // this needs no message: only one node can be the leader
+	// Only one node can be the leader, so we know the answer without a message.
+	if v.FollowsLeader(router) {
 		return false
 	}
 	isOther := func(p peermsg.Peer) bool { return p.Node != v.Config.Node }
-	if !slices.ContainsFunc(v.Peers, isOther) { // keepalived sends no messages
+	// No other node has been heard, but one might be running keepalived, which sends no messages.
+	if !slices.ContainsFunc(v.Peers, isOther) {
 		return true
 	}
 	return slices.ContainsFunc(v.Peers, func(p peermsg.Peer) bool { return isOther(p) && s.takesPart(v, p, router) })
 }
 
-// takesPart reports whether another node is in the election of a router, or might be.
+// takesPart reports whether the node p takes part in a router's election, or might.
 func (s successors) takesPart(v nodeview.View, p peermsg.Peer, router string) bool {
 	if p.Maintenance || p.Silent(v.Now) {
 		return false
@@ -35,12 +37,14 @@ func (s successors) takesPart(v nodeview.View, p peermsg.Peer, router string) bo
 	if eligible, reported := s[candidate{p.RunID, router}]; reported {
 		return eligible
 	}
-	// It may have left the router out, or have another name for it.
+	// The message doesn't mention the router. It may have been left out for lack of room, or have a different name in
+	// that node's config.
 	return p.Partial || p.ConfigDigest != v.Config.Digest()
 }
 
-// mayTakeOver reports whether a node with this hindrance counts as a successor. One that restarts does, or each restart
-// after a hang would delay the next takeover. If it stays stopped, it falls silent.
+// mayTakeOver reports whether a node with this hindrance counts as able to take over. A node that's stopped or starting
+// does, or else each restart after a hang would delay the next takeover (see policy.Tracker). If the node stays
+// stopped, it goes silent and no longer counts.
 func mayTakeOver(h hindrance.Hindrance) bool {
 	return !h.MakesIneligible() || h.Is(hindrance.Stopped, hindrance.Starting)
 }

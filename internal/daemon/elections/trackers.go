@@ -10,17 +10,22 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
 )
 
-// Trackers holds what the policy makes of the checks of trackers. Its maps are keyed by target, have entries only for
-// the exceptions, and are replaced, never changed.
+// Trackers lists the trackers that need special treatment after a load spike, or because their checks get no result.
+// The maps are keyed by target (config.Tracker.Target) and omit all other trackers. WatchTrackers replaces the maps
+// instead of modifying them.
 type Trackers struct {
-	Timeouts map[string]time.Duration // of the trackers that are patient
-	Slow     map[string]bool          // only their patience keeps these up
+	// Timeouts holds the raised timeouts that replace the configured ones after a load spike.
+	Timeouts map[string]time.Duration
+	// Slow is true for trackers that are only up thanks to their raised timeout.
+	Slow map[string]bool
+	// NoResult is true for trackers whose checks have been inconclusive for a long time.
 	NoResult map[string]bool
-	memory   map[string]policy.Tracker
+	// memory is the policy's state for each tracker, from which the other maps are derived.
+	memory map[string]policy.Tracker
 }
 
-// WatchTrackers reads the verdicts. It must be called after each change of a status, and once a second. It reports
-// whether Trackers.NoResult or Slow has changed.
+// WatchTrackers updates e.Trackers from the latest check results, which are keyed by target. Call it whenever a check's
+// status changes, and once a second. It reports whether Trackers.NoResult or Trackers.Slow has changed.
 func (e *Set) WatchTrackers(v nodeview.View, verdicts map[string]healthcheck.Verdict) (changed bool) {
 	var next Trackers
 	holds := func(router string) bool { return v.Roles[router].Holds() }
@@ -48,7 +53,7 @@ func (e *Set) WatchTrackers(v nodeview.View, verdicts map[string]healthcheck.Ver
 	return changed
 }
 
-// put adds an entry to a map that may be nil.
+// put sets a map entry, creating the map first if it's nil.
 func put[V any](m *map[string]V, key string, value V) {
 	if *m == nil {
 		*m = make(map[string]V)
