@@ -8,7 +8,9 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// HearAdverts sets what the adverts of the others show, from a report of the speaker that has the given age.
+// HearAdverts fills in AdvertSenders, Advertised, Incompatible and Sources from the speaker's status report. age is how
+// old that report is. Adverts are ignored if their sender has resigned, or if they're old enough for it to count as
+// down.
 func (in *Inputs) HearAdverts(routers []vrrp.RouterStatus, age time.Duration) {
 	in.AdvertSenders = make(map[string]netip.Addr)
 	in.Advertised = make(map[string][]netip.Addr)

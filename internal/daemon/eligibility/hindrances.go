@@ -10,8 +10,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Hindrances lists all that hinders a node from taking a virtual router over and serving its clients, the most basic
-// cause first. It is empty if nothing does. Package hindrance has the two classes, ineligibility and lack.
+// Hindrances lists everything that keeps one node from taking over a virtual router and serving its clients, with the
+// most fundamental cause first. It's empty if nothing does. See package hindrance for the kinds.
 type Hindrances []hindrance.Hindrance
 
 // Has reports whether there is a hindrance of one of the given kinds.
@@ -24,7 +24,8 @@ func (h Hindrances) Tolerating(kinds ...hindrance.Kind) Hindrances {
 	return slicesx.Filter(h, func(h hindrance.Hindrance) bool { return !h.Is(kinds...) })
 }
 
-// Ineligible returns the hindrances that keep the node out of the election. It tolerates the lacks.
+// Ineligible returns only the hindrances that keep the node out of the election, or leave it unknown whether it takes
+// part.
 func (h Hindrances) Ineligible() Hindrances {
 	return slicesx.Filter(h, hindrance.Hindrance.MakesIneligible)
 }
@@ -32,8 +33,9 @@ func (h Hindrances) Ineligible() Hindrances {
 // Lacks returns the hindrances that make clients fail while the node is master.
 func (h Hindrances) Lacks() Hindrances { return slicesx.Filter(h, hindrance.Hindrance.IsLack) }
 
-// Beyond returns the lacks that another list does not have as well, each with only the subjects that differ. A lack
-// without subjects cannot be compared, and counts only if the other node has no lack apart from its pools.
+// Beyond returns the lacks (problems that would make clients fail) that h has and other doesn't, each reduced to the
+// subjects that other doesn't mention. A lack without subjects can't be compared that way, so it only counts if other
+// has no lacks apart from hindrance.Pools and hindrance.Unchecked.
 func (h Hindrances) Beyond(other Hindrances) Hindrances {
 	other = other.Lacks()
 	apartFromPools := other.Tolerating(hindrance.Pools, hindrance.Unchecked)
@@ -53,14 +55,16 @@ func (h Hindrances) Beyond(other Hindrances) Hindrances {
 	return more
 }
 
-// concerns reports whether a hindrance has the given subject.
+// concerns reports whether any hindrance in the list has the given subject.
 func (h Hindrances) concerns(subject string) bool {
 	return slices.ContainsFunc(h, func(h hindrance.Hindrance) bool {
 		return h.Subjects.Has(subject)
 	})
 }
 
-// Hindrances returns what hinders one node of a router. Every decision about a successor begins here.
+// Hindrances returns everything that keeps the node in member from taking over r and serving its clients. Every
+// decision about which node should take over starts here. For a node that's silent or was never heard, the list only
+// covers the node as a whole, because its state for the router is unknown.
 func (f Facts) Hindrances(r Router, member Member) Hindrances {
 	n, known := f.Node(member.Node)
 	neverHeard := !n.Here && n.LastMessage.IsZero()
@@ -105,8 +109,9 @@ func (f Facts) Hindrances(r Router, member Member) Hindrances {
 	return all
 }
 
-// Reported returns the hindrances of a backup as far as its report of one router shows them. It is for code that runs
-// after each message, for which Facts would cost too much.
+// Reported returns the hindrances that another node's own report of a router shows, treating that node as a would-be
+// successor: if it isn't a backup, that's a hindrance too. It's a cheaper but less complete Facts.Hindrances, for code
+// that runs after every message.
 func Reported(r peermsg.Router) Hindrances {
 	reported := []hindrance.Hindrance{r.Lack, r.Ineligible}
 	h := Hindrances(slicesx.Filter(reported, hindrance.Hindrance.Exists))
@@ -118,9 +123,10 @@ func Reported(r peermsg.Router) Hindrances {
 	return h
 }
 
-// Objections returns why a planned step must not move a router from one node to another: the successor would not take
-// over, or its clients might be worse off. It tolerates what both nodes lack. It also tolerates what is unknown, as
-// only an attempt can show it.
+// Objections returns the reasons why a planned step, such as haldir failover, must not move a router from one node to
+// another: either the successor wouldn't take over, or clients might be worse off there. A problem that both nodes
+// share isn't an objection. Neither is a successor whose state is unknown, because only trying can show whether it
+// takes over.
 func (f Facts) Objections(r Router, from, to Member) Hindrances {
 	h := f.Hindrances(r, to)
 	if h.Has(hindrance.Unheard, hindrance.Silent) {
@@ -130,14 +136,15 @@ func (f Facts) Objections(r Router, from, to Member) Hindrances {
 	if !to.Master {
 		all = h.Ineligible().Tolerating(hindrance.Truncated)
 	}
-	// The former master would take the router back at once from a successor that is only the last resort.
+	// The old master would immediately take the router back from a successor with priority 1.
 	if to.Ineligible.Is(hindrance.LastResort) && from.Priority != vrrp.LastResort {
 		all = append(all, to.Ineligible)
 	}
 	return slices.Concat(all, f.Losses(r, from, to), f.Risks(r, from, to))
 }
 
-// Losses returns what clients would lose if a router moved from one node to another.
+// Losses returns what clients would lose if a router moved from one node to another. These are the lacks that only the
+// successor has, plus hindrance.NoResult if one of its trackers has no result while the current node works.
 func (f Facts) Losses(r Router, from, to Member) Hindrances {
 	after := f.Hindrances(r, to)
 	before := append(f.Hindrances(r, from), from.DownServers)
@@ -148,15 +155,16 @@ func (f Facts) Losses(r Router, from, to Member) Hindrances {
 	return losses
 }
 
-// knownToFail reports whether a master has an outage, or lacks something that its successor has. A doubt about the
-// successor is better than that.
+// knownToFail reports whether master has an outage, or lacks something that successor has. In that case, moving to a
+// successor that only might have a problem is the better choice.
 func (f Facts) knownToFail(r Router, master, successor Member) bool {
 	own := append(f.Hindrances(r, master), master.DownServers)
 	return master.Outage != "" || len(own.Beyond(f.Hindrances(r, successor))) > 0
 }
 
-// apartFromPanic removes from the hindrances of a master the pools that its successor has not checked yet, if they may
-// be in a panic. The master then still forwards clients, but the successor would have no server for them.
+// apartFromPanic returns the master's hindrances, minus each service in hindrance.Pools that has a panic threshold and
+// that the successor hasn't checked yet. That keeps the two nodes from looking equally bad: in a panic the master still
+// forwards clients to its failed real servers, whereas the successor would have no server for them.
 func (f Facts) apartFromPanic(master, successor Hindrances) Hindrances {
 	unchecked, _ := slicesx.Find(successor, func(h hindrance.Hindrance) bool { return h.Is(hindrance.Unchecked) })
 	counts := func(name string) bool { return !unchecked.Subjects.Has(name) || !slices.Contains(f.WithPanic, name) }
@@ -168,7 +176,8 @@ func (f Facts) apartFromPanic(master, successor Hindrances) Hindrances {
 	})
 }
 
-// LossesOfTaking returns what clients would lose if a node replaced the masters of some blocks.
+// LossesOfTaking returns what clients would lose if the named node replaced the masters of the given [[vrrp]] blocks.
+// Blocks without a master are skipped.
 func (f Facts) LossesOfTaking(blocks []string, node string) (all Hindrances) {
 	for _, block := range blocks {
 		r := f.Router(block)

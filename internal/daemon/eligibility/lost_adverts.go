@@ -10,13 +10,15 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// lostAdverts collects what the advice for two masters needs to know about the nodes of a block.
+// lostAdverts collects the names and addresses of a block's nodes, which package doctor needs in order to suggest a fix
+// when two masters don't hear each other's adverts.
 func (in *Inputs) lostAdverts(block config.VRRP) doctor.LostAdverts {
 	here := in.Config.Node
 	lost := doctor.LostAdverts{Block: block, Known: make(map[string][]netip.Addr)}
 	for _, r := range block.Routers() {
 		source := in.Sources[r.Name]
-		if role := in.Roles[r.Name]; role.State == vrrp.Master { // the verdict for hooks has no Sources
+		// Sources is empty without HearAdverts, as in the verdict for hooks, so fall back on the master's own address.
+		if role := in.Roles[r.Name]; role.State == vrrp.Master {
 			source = cmp.Or(source, role.Master)
 		}
 		lost.Known[here] = append(lost.Known[here], source)
@@ -28,11 +30,13 @@ func (in *Inputs) lostAdverts(block config.VRRP) doctor.LostAdverts {
 			lost.MessagesArrive = lost.MessagesArrive || !sender.Silent(in.Now)
 		}
 	}
-	if len(others) == 0 { // the configuration names no nodes, and none was heard
+	// The config names no nodes and none was heard, so the advice needs a placeholder.
+	if len(others) == 0 {
 		others = []string{"THE OTHER NODE"}
 	}
 	lost.Nodes = append(others, here)
-	slices.Sort(lost.Nodes) // the line has to be the same on all nodes
+	// Sort the names so that every node gives the same advice.
+	slices.Sort(lost.Nodes)
 	return lost
 }
 

@@ -7,19 +7,21 @@ import (
 	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
-// CloudMove is the state of the addresses that a cloud moves to the master of a block.
+// CloudMove is this node's progress in getting the cloud provider to route a block's VIPs to it. The programs in the
+// block's move setting do that work.
 type CloudMove struct {
-	Here  bool // the cloud routes the addresses to this node, as far as is known
+	// Here is true if the cloud routes the VIPs to this node, as far as we know.
+	Here  bool
 	Since time.Time
-	// Problem is the reason why the last program failed, or empty. RetryAt is the time of the next attempt; zero if a
+	// Problem is why the last program failed, or empty. RetryAt is when the next attempt starts, or zero while a
 	// program is running.
 	Problem string
 	RetryAt time.Time
-	// Successor is the node that has to take the addresses before this node hands over, or empty.
+	// Successor is the node that has to take the VIPs from the cloud before this node hands over, or empty.
 	Successor string
 }
 
-// Message returns the state for the other directors.
+// Message converts m to the form that's sent to the other nodes in status messages.
 func (m CloudMove) Message(now time.Time) peermsg.CloudMove {
 	out := peermsg.CloudMove{State: peermsg.Away, Successor: m.Successor}
 	if m.Here {
@@ -33,9 +35,8 @@ func (m CloudMove) Message(now time.Time) peermsg.CloudMove {
 	return out
 }
 
-// cloudPending describes a master that does not have its addresses yet. The text is meant to follow the master's name
-// in a sentence. It is empty if the master has the addresses, or if that is unknown. The argument ago is the age of the
-// report.
+// cloudPending describes a node to which the cloud doesn't route the VIPs yet, in words that follow the node's name in
+// a sentence. It returns "" if the VIPs have arrived, or if that's unknown. ago is the age of the report m.
 func cloudPending(m peermsg.CloudMove, ago time.Duration) string {
 	reportedDelay := time.Duration(m.RetryInMS) * time.Millisecond
 	again := reportedDelay - ago

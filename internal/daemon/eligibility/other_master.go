@@ -14,35 +14,37 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// OtherMaster is a second master of a virtual router of which this node is master.
+// OtherMaster is the evidence of a split brain: a second master for a virtual router of which this node is master.
 type OtherMaster struct {
 	// Since is when the split brain began. It is zero if there is no second master now. Seen is when the last evidence
 	// of it arrived.
 	Since, Seen time.Time
 	// With is the IP or MAC address of the second master. Evidence is ByAdverts, ByARP or ByBeacons.
 	With, Evidence string
-	// Director is the IP address of the director whose MAC address is in the field With. It is zero if there is no such
-	// director, or if With already holds the IP address.
+	// Director is the IP address of the node whose MAC address is in With. It's zero if that MAC address isn't a
+	// node's, or if With already holds the IP address.
 	Director netip.Addr
 	// Server is the address of the real server whose MAC address is in the field With, or zero.
 	Server netip.Addr
-	// Address is the virtual address for which the second master answered. It is zero if the second master sends
-	// adverts.
+	// Address is the VIP for which the second master answered. It's zero if the second master sends adverts.
 	Address netip.Addr
-	// Episodes counts the split brains of the router.
+	// Episodes counts how many separate split brains the router has had.
 	Episodes uint64
 }
 
 // The kinds of evidence for a second master.
 const (
-	ByAdverts = "adverts" // it sends VRRP adverts
-	ByARP     = "arp"     // it answers for a virtual address
-	ByBeacons = "beacons" // only its beacons arrive, through the gateway
+	// ByAdverts means that the second master's VRRP adverts arrive.
+	ByAdverts = "adverts"
+	// ByARP means that it answers ARP or neighbor requests for a VIP.
+	ByARP = "arp"
+	// ByBeacons means that only its beacons arrive, which are datagrams sent through the default gateway.
+	ByBeacons = "beacons"
 )
 
-// unreportedMaster returns the name or address of a second master that sends no messages to this director.
-// Its adverts or beacons are proof enough: messages from other senders cannot refute them. A station that answers
-// ARP requests for the addresses of this master counts too, because it draws clients away.
+// unreportedMaster returns the name or address of a second master that sends this node no status messages, or "" if
+// there's none. Its adverts or beacons are proof enough, and messages from other senders can't refute them. A host that
+// answers ARP requests for this master's VIPs counts too, because it draws clients away.
 func (in *Inputs) unreportedMaster(block config.VRRP, name string, role desired.Role) string {
 	r := in.OtherMasters[name]
 	if role.State != vrrp.Master || r.Since.IsZero() {
@@ -67,8 +69,8 @@ func (in *Inputs) unreportedMaster(block config.VRRP, name string, role desired.
 	return in.directorAt(block, r.With)
 }
 
-// IsForeign reports whether a second master is a device other than a director, such as a printer with the same address.
-// That is certain only if all other directors report their roles.
+// IsForeign reports whether an apparent second master is really some other device, such as a printer with the same IP
+// address as a VIP. We can only be sure of that while all the other nodes are reporting their roles.
 func (in *Inputs) IsForeign(second OtherMaster) bool {
 	onlyByARP := second.Evidence == ByARP && !second.Director.IsValid()
 	lasts := !second.Since.IsZero() && in.Now.Sub(second.Since) > reportDelay
@@ -76,6 +78,7 @@ func (in *Inputs) IsForeign(second OtherMaster) bool {
 		return false
 	}
 	mac, _ := net.ParseMAC(second.With)
+	// A VRRP virtual MAC address belongs to a VRRP router, not to some unrelated device.
 	if _, director := arp.VirtualRouter(mac); director {
 		return false
 	}
@@ -91,8 +94,8 @@ func (in *Inputs) IsForeign(second OtherMaster) bool {
 	return true
 }
 
-// directorAt returns the name of the director with an address, or the address if the name is unknown. If a router has
-// only one other node, and that node has sent no message, the address is assumed to belong to that node.
+// directorAt returns the name of the node with the given IP address, or the address itself if the name is unknown. If
+// the block has only one other node and that node has never sent a message, the address is assumed to be its.
 func (in *Inputs) directorAt(block config.VRRP, address string) string {
 	hasAddress := func(sender peermsg.Peer) bool { return sender.From.String() == address }
 	if sender, found := slicesx.Find(in.Peers, hasAddress); found {

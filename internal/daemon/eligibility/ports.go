@@ -11,17 +11,18 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// webPorts are for clients on any host.
+// webPorts are assumed to be meant for clients on any host, even if no client has been seen on them.
 var webPorts = []string{"80/tcp", "443/tcp"}
 
-// ClientPorts returns those of a member's ports that are for clients. No other port may hinder a step, undo one, or
-// raise an alarm, because an operator may have closed it on purpose.
+// ClientPorts returns those of the given ports that clients use. Only these may block a planned step such as haldir
+// failover, undo one, or raise an alarm, because the operator may have closed any other port on purpose.
 func (r Router) ClientPorts(ports hindrance.Names) []string {
 	return slicesx.Filter(ports.All(), r.isForClients)
 }
 
-// Untested reports whether a port of clients may be open on the master and closed on another node, because one of them
-// has no result. The master has none in the first seconds after an upgrade.
+// Untested reports whether a missing firewall test leaves it unclear if a client port is open on the master but closed
+// on the named node. The missing result can be on either side: the master has none for the first few seconds after an
+// upgrade.
 func (r Router) Untested(node string) bool {
 	master, _ := r.Master()
 	other := r.At(node)
@@ -29,13 +30,14 @@ func (r Router) Untested(node string) bool {
 		slices.ContainsFunc(r.ClientPorts(other.ClosedPorts), master.lacksResult)
 }
 
-// lacksResult reports whether it is unknown if the firewall of a node closes a port.
+// lacksResult reports whether the node's firewall test has no result for a port.
 func (m Member) lacksResult(port string) bool {
 	return !m.OpenPorts.Has(port) && !m.ClosedPorts.Has(port)
 }
 
-// isForClients reports whether a port, such as "80/tcp", belongs to a service or to the web, or has had clients. A
-// tracked TCP port counts only if clients have no such port, because it may be a port for health checks.
+// isForClients reports whether clients are assumed to use a port such as "80/tcp". That's true of the ports of IPVS
+// services, of UDP and web ports, and of ports that have had connections. A TCP port that a tracker checks only counts
+// if no node has a used port or an open web port, because it may be just for health checks.
 func (r Router) isForClients(port string) bool {
 	uses := func(m Member) bool { return m.UsedPorts.Has(port) }
 	hasOtherPort := func(m Member) bool {
@@ -45,9 +47,11 @@ func (r Router) isForClients(port string) bool {
 		return t.Kind == config.TrackCheck && port == doctor.PortName(t.Check.Port, "tcp")
 	}
 	switch {
-	case len(r.Services) > 0: // the nodes test only the ports of the services
+	// With IPVS services, the nodes only test the ports of those services.
+	case len(r.Services) > 0:
 		return true
-	case strings.HasSuffix(port, "/udp"): // they test only tracked ones, and cannot see their clients
+	// The nodes only test UDP ports that are tracked, and can't see whether they have clients.
+	case strings.HasSuffix(port, "/udp"):
 		return true
 	case slices.Contains(webPorts, port), slices.ContainsFunc(r.Members, uses):
 		return true
@@ -55,9 +59,10 @@ func (r Router) isForClients(port string) bool {
 	return slices.ContainsFunc(r.Trackers, checks) && !slices.ContainsFunc(r.Members, hasOtherPort)
 }
 
-// compareFirewalls gives the master an outage if it has a port of clients closed that another node has open. By itself,
-// the master does not know whether that is on purpose, as long as it has a second one open. It does know that of a
-// service, and also sees whether its clients get through.
+// compareFirewalls sets the master's Outage if its firewall closes a client port that's open on another node. As long
+// as the master has some other port open, it can't tell on its own whether that's deliberate. Routers with IPVS
+// services are skipped, because there the master knows which ports must be open and can see whether clients get
+// through.
 func (r *Router) compareFirewalls() {
 	i := slices.IndexFunc(r.Members, func(m Member) bool { return m.Master })
 	if i < 0 || r.Members[i].Outage != "" || len(r.Services) > 0 {
