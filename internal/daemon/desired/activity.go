@@ -7,18 +7,19 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// QuietTime is how long clients must send nothing before the inactive entries of IPVS count as closed connections. The
-// kernel updates its counters of packets every 2 s.
+// QuietTime is how long clients must send nothing before IPVS's inactive connections count as closed. It covers two
+// updates of the kernel's packet counters, which happen every 2 s.
 const QuietTime = 4 * time.Second
 
-// Traffic is a reading of the counters of some real servers of TCP services.
+// Traffic is one reading of the IPVS counters for one or more real servers of TCP services.
 type Traffic struct {
-	// Open counts the connections that certainly continue.
+	// Open counts the connections that are definitely still open, which IPVS calls active.
 	Open uint32
-	// Uncertain counts the entries that may be closed connections, which IPVS remembers for two minutes. It cannot tell
-	// them from handshakes, or from connections that only one side has closed.
+	// Uncertain counts the connections that IPVS calls inactive. They may be closed ones, which it remembers for two
+	// minutes, but it can't tell those from handshakes or half-closed connections.
 	Uncertain uint32
-	Packets   uint64 // from the clients
+	// Packets counts the packets received from clients.
+	Packets uint64
 }
 
 func trafficOf(dest ipvsctl.LiveDest) Traffic {
@@ -38,8 +39,9 @@ func (t Traffic) Plus(other Traffic) Traffic {
 	return Traffic{Open: t.Open + other.Open, Uncertain: t.Uncertain + other.Uncertain, Packets: t.Packets + other.Packets}
 }
 
-// Activity follows the readings of a Traffic until its last connection has ended.
+// Activity follows successive Traffic readings to find out when the last connection has ended.
 type Activity struct {
+	// Ended is true if no connection is open, and any uncertain ones have been quiet for QuietTime.
 	Ended bool
 
 	open    uint32
@@ -47,7 +49,7 @@ type Activity struct {
 	busyAt  time.Time // when a connection may last have been in use
 }
 
-// After returns the activity after a further reading.
+// After returns the activity updated with a new reading.
 func (a Activity) After(t Traffic, now time.Time) Activity {
 	first := a.busyAt.IsZero()
 	if first || t.Open > 0 || t.Packets != a.packets {
@@ -60,11 +62,12 @@ func (a Activity) After(t Traffic, now time.Time) Activity {
 	return a
 }
 
-// Activities has the activity of each real server that gets no new connections. It is immutable, and only meaningful
-// for TCP.
+// Activities holds the Activity of each real server that has weight 0 in the kernel, to show when its drain is
+// complete. It's immutable, and only meaningful for TCP.
 type Activities map[tableEntry]Activity
 
-// After returns the activities after a further reading.
+// After returns the activities updated with a new reading of the IPVS table. Servers that no longer have weight 0 there
+// are dropped.
 func (all Activities) After(live ipvsctl.LiveTable, now time.Time) Activities {
 	next := make(Activities)
 	for _, service := range live {
@@ -78,7 +81,8 @@ func (all Activities) After(live ipvsctl.LiveTable, now time.Time) Activities {
 	return next
 }
 
-// ended reports whether the last connection of a real server has ended at all its listeners.
+// ended reports whether a real server's last connection has ended on all of the service's listeners. It's false if no
+// activities have been recorded at all.
 func (all Activities) ended(s config.Service, real config.Real) bool {
 	for _, listen := range ListenersOf(s, real) {
 		activity, hasEntry := all[tableEntry{ServiceKey(s, listen), DestKey(real, listen)}]
@@ -89,7 +93,7 @@ func (all Activities) ended(s config.Service, real config.Real) bool {
 	return len(all) > 0
 }
 
-// open returns the connections of a real server at all its listeners.
+// open returns the number of open connections to a real server, summed over the service's listeners.
 func (all Activities) open(s config.Service, real config.Real) (sum uint32) {
 	for _, listen := range ListenersOf(s, real) {
 		sum += all[tableEntry{ServiceKey(s, listen), DestKey(real, listen)}].open

@@ -13,20 +13,21 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// AnycastAddress is an address of an [[anycast]] block for which this node accepts packets. It does not refer to the
-// configuration, because it outlives a reload that removes it.
+// AnycastAddress is a VIP from an [[anycast]] block for which this node accepts packets. It holds copies of its
+// settings, because it may keep lingering after a reload has removed it from the config.
 type AnycastAddress struct {
 	Address   netip.Addr    `json:"address"`
 	Interface string        `json:"interface"`
 	Linger    time.Duration `json:"linger_ns"`
-	// Until is zero while the address is offered. After that it is the end of the linger.
+	// Until is zero while the VIP is offered to the routers. Once it's withdrawn, Until is when the node stops
+	// accepting packets for it.
 	Until time.Time `json:"until,omitzero"`
-	// Services and Marks are those of its block when it was last offered.
+	// Services and Marks are the block's IPVS services and firewall mark rules as of when the VIP was last offered.
 	Services []ipvsctl.ServiceKey `json:"services,omitempty"`
 	Marks    []fwmark.Rule        `json:"marks,omitempty"`
 }
 
-// Offer returns the addresses of a block while this node offers them.
+// Offer returns an AnycastAddress for each VIP in an [[anycast]] block, in the offered state.
 func Offer(c *config.Config, block config.Anycast) []AnycastAddress {
 	a := AnycastAddress{Interface: block.Interface, Linger: block.Linger}
 	for listen, s := range config.Listeners(c.ServicesOf(block.Name)) {
@@ -39,12 +40,13 @@ func Offer(c *config.Config, block config.Anycast) []AnycastAddress {
 	})
 }
 
-// Offered reports whether the address is on its interface, where the routing daemon finds it.
+// Offered reports whether the VIP should be on its interface, where the routing daemon finds it. If not, it has been
+// withdrawn and is only lingering.
 func (a AnycastAddress) Offered() bool { return a.Until.IsZero() }
 
-// addAnycast adds the dummy and the anycast addresses. Each address has its local route from the start, so that no
-// packet is refused when the address goes. The services of a lingering address stay as they are if a reload has
-// removed them. d.Pools must be complete.
+// addAnycast adds the anycast VIPs and their dummy interface to the state. Each VIP gets a local route from the start,
+// so that no packet is refused when the VIP is withdrawn from its interface. If a reload has removed a lingering VIP's
+// services, they're left as they are, and their servers are dropped from in.Removed. d.Pools must already be complete.
 func (d *State) addAnycast(in *Inputs) {
 	onDummy := func(a config.Anycast) bool { return a.Interface == config.AnycastDummy }
 	if !in.stopped() && slices.ContainsFunc(in.Config.Anycast, onDummy) {
@@ -80,11 +82,11 @@ func (d *State) addAnycast(in *Inputs) {
 	}
 }
 
-// nonlocalBind lets a UDP server name a lingering IPv6 address as the source of its answers. A local route is not
-// enough.
+// nonlocalBind lets a UDP server use a lingering IPv6 anycast VIP as the source of its replies. A local route isn't
+// enough for that.
 var nonlocalBind = netif.Sysctl{Path: "net/ipv6/ip_nonlocal_bind", Value: "1"}
 
-// anycastSysctls returns the kernel parameters for the configured anycast addresses.
+// anycastSysctls returns the sysctls that the configured anycast VIPs need.
 func anycastSysctls(c *config.Config) []netif.Sysctl {
 	hasIPv6 := func(a config.Anycast) bool {
 		return slices.ContainsFunc(a.Addresses, netip.Addr.Is6)
@@ -95,7 +97,8 @@ func anycastSysctls(c *config.Config) []netif.Sysctl {
 	return nil
 }
 
-// WithLinger extends the result of Sysctls for the anycast addresses that a reload has removed.
+// WithLinger extends the result of Sysctls with what the accepted anycast VIPs need. This covers VIPs that are still
+// lingering after a reload has removed them from the config.
 func WithLinger(sysctls []netif.Sysctl, accepted []AnycastAddress) []netif.Sysctl {
 	isIPv6 := func(a AnycastAddress) bool { return a.Address.Is6() }
 	if slices.ContainsFunc(accepted, isIPv6) {
@@ -105,7 +108,8 @@ func WithLinger(sysctls []netif.Sysctl, accepted []AnycastAddress) []netif.Sysct
 	return sysctls
 }
 
-// anycastLosses returns a line for each address that this node accepts, and that the next configuration lacks.
+// anycastLosses returns a warning for each anycast VIP that this node accepts packets for and that the next config
+// removes.
 func anycastLosses(old, next *config.Config, roles map[string]Role) (lines []string) {
 	kept := next.VIPs()
 	for _, block := range old.Anycast {

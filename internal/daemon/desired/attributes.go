@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// The values of IPVS for the words of the configuration.
+// These maps translate the config's tunnel settings to IPVS values.
 var (
 	tunnelTypes     = map[string]ipvsctl.TunnelType{"ipip": ipvsctl.IPIP, "gue": ipvsctl.GUE, "gre": ipvsctl.GRE}
 	tunnelChecksums = map[string]ipvsctl.TunnelFlags{
@@ -35,8 +35,8 @@ func Tunnel(s *config.Service, real *config.Real) ipvsctl.Tunnel {
 	}
 }
 
-// skipDrained lets the clients of a server with weight 0 use other servers. Otherwise the schedulers that hash the
-// client address would refuse these clients.
+// skipDrained turns on the fallback flag if a service uses the sh or mh scheduler and has a real server with weight 0.
+// These schedulers hash the client's address, and without the flag they'd refuse the clients that map to that server.
 func skipDrained(s *ipvsctl.Service) {
 	hashes := s.Scheduler == "sh" || s.Scheduler == "mh"
 	drained := func(d ipvsctl.Dest) bool { return d.Weight == 0 }

@@ -6,7 +6,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// capturingRoutes returns the routes with which the checks of a real server would fail. See config.Capture.
+// capturingRoutes returns the configured routes that would break a real server's health checks. They'd give the checks
+// a VIP as their source, and a server that has that VIP itself drops such packets. See config.Capture.
 func capturingRoutes(c *config.Config) (all []netif.VirtualRoute) {
 	for i := range c.VRRP {
 		v := &c.VRRP[i]

@@ -9,13 +9,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 )
 
-// Candidate is a real server at one listener, together with the result of one round of checks.
+// Candidate is a real server at one listener, with the results of running its health checks once. It shows whether the
+// server would join the pool.
 type Candidate struct {
 	Service string             `json:"service"`
 	Listen  netip.AddrPort     `json:"listen"`
 	Real    netip.AddrPort     `json:"real"`
 	Health  healthcheck.Status `json:"health"` // empty without checks
-	// Weight is its weight once it is up, including the share that an agent check asks for.
+	// Weight is the server's weight once it's up, scaled by any percentage that an agent check asks for.
 	Weight uint32           `json:"weight"`
 	Checks []CandidateCheck `json:"checks"`
 }
@@ -23,7 +24,7 @@ type Candidate struct {
 // In reports whether the real server would be in the pool.
 func (c Candidate) In() bool { return c.Health == "" || c.Health == healthcheck.Up }
 
-// CandidateCheck is one check of a Candidate.
+// CandidateCheck is the result of one of a Candidate's health checks.
 type CandidateCheck struct {
 	Target   string             `json:"target"`
 	Health   healthcheck.Status `json:"health"`
@@ -33,8 +34,8 @@ type CandidateCheck struct {
 	Duration time.Duration      `json:"duration_ns"`
 }
 
-// Here splits the targets of the services into two lists. Any host can check the first list. Only a running director
-// can check the second, because those checks go through its IPVS table.
+// Here splits the real servers' health checks by where they can run. Any host can run those in here. Those in elsewhere
+// need a running daemon, because they go through its IPVS table. Trackers are in neither list.
 func (p *Probes) Here() (here, elsewhere []healthcheck.Target) {
 	for _, t := range p.Targets {
 		switch {
@@ -48,7 +49,7 @@ func (p *Probes) Here() (here, elsewhere []healthcheck.Target) {
 	return here, elsewhere
 }
 
-// FirstVerdict returns the verdict after one check, without rise and fall.
+// FirstVerdict turns the result of a single check into a verdict, ignoring the rise and fall settings.
 func FirstVerdict(t healthcheck.Target, r healthcheck.Result, took time.Duration) healthcheck.Verdict {
 	v := healthcheck.Verdict{
 		ID:       t.ID,
@@ -68,8 +69,8 @@ func FirstVerdict(t healthcheck.Target, r healthcheck.Result, took time.Duration
 	return v
 }
 
-// Preview returns the real servers of all listeners with the given verdicts, in the order of the
-// configuration.
+// Preview returns a Candidate for each real server at each listener, in config order. health holds the check results by
+// target ID.
 func Preview(cfg *config.Config, p *Probes, health map[string]healthcheck.Verdict) []Candidate {
 	var out []Candidate
 	for listen, s := range config.Listeners(cfg.Services) {

@@ -1,7 +1,3 @@
-// Package desired computes the desired state of a host from the configuration, the roles of its
-// virtual routers, the health of the real servers, the overrides of operators, and the time.
-//
-// It has no side effects, and reads no clock, file or kernel. docs/decisions/linger.md explains the rules for drains.
 package desired
 
 import (
@@ -28,61 +24,76 @@ import (
 
 // Inputs is everything that the desired state depends on.
 type Inputs struct {
-	Config  *config.Config
-	Roles   map[string]Role                // by the name of the virtual router or the [[anycast]] block
-	Health  map[string]healthcheck.Verdict // by target
-	UpSince map[string]time.Time           // by target: when this director saw it come up
-	// Pools holds the previous pools. The quorum of a pool depends on its previous value.
+	Config *config.Config
+	// Roles holds this node's role in each virtual router and [[anycast]] block, by name.
+	Roles map[string]Role
+	// Health holds the current result of each health check, by target ID.
+	Health map[string]healthcheck.Verdict
+	// UpSince is when each health check was seen to come up, by target ID. Slow starts count from then.
+	UpSince map[string]time.Time
+	// Pools is State.Pools from the previous computation. It's needed because a pool's quorum has hysteresis.
 	Pools map[ipvsctl.ServiceKey]Pool
-	// Completed holds when clients last connected to each service. They may succeed although no real server answers
-	// this node at the virtual address.
+	// Completed is when a client last completed a connection to each service. Clients may be getting through even
+	// though no real server answers this node's own test packets to the VIP.
 	Completed map[ipvsctl.ServiceKey]time.Time
+	// Overrides lists the operators' drains, disables and weights that are in effect.
 	Overrides Overrides
-	Removed   []RemovedDest
-	Failed    FailedDests // of the previous state
+	// Removed lists the real servers that have left their service but are still draining.
+	Removed []RemovedDest
+	// Failed is State.Failed from the previous computation, so that failed servers keep their drain deadlines.
+	Failed FailedDests
+	// Lingering holds the services that stay in the kernel after their VIP has moved, so that connections can finish.
 	Lingering map[ipvsctl.ServiceKey]KeptService
-	Anycast   []AnycastAddress
-	Firewall  Firewall
-	Now       time.Time
-	// Directors lists the addresses of the other directors. They may be real servers as well.
+	// Anycast lists the anycast VIPs for which this node accepts packets.
+	Anycast  []AnycastAddress
+	Firewall Firewall
+	Now      time.Time
+	// Directors lists the other nodes' addresses, so that real servers that are also nodes can be recognized.
 	Directors []netip.Addr
-	// Probes and Routers are derived from Config if they are nil.
+	// Probes and Routers are NewProbes(Config) and Config.Routers(). Compute derives them itself if they're nil.
 	Probes  *Probes
 	Routers []config.VRRP
 }
 
-// State is the desired state of a host.
+// State is what this host's kernel should look like: its VIPs, routes, IPVS table and nftables rules, and which VIPs it
+// announces.
 type State struct {
 	// Links lists the interfaces that carry the MAC addresses of virtual routers.
-	Links     []netif.VirtualLink
+	Links []netif.VirtualLink
+	// Addresses lists the VIPs that the host should hold.
 	Addresses []netif.Address
-	// Attributes maps addresses to their attributes. It omits addresses without any.
+	// Attributes holds each VIP's label, scope and similar options. It omits VIPs without any.
 	Attributes map[netif.Address]netif.Attributes
 	// Senders lists the interfaces on which the node's own address has to come before the VIPs.
 	Senders []string
+	// Routing holds the routes and routing rules that go with the VIPs.
 	Routing netif.Routing
-	Table   ipvsctl.Table
+	// Table is the IPVS table, in canonical form.
+	Table ipvsctl.Table
 	// Marks lists the rules that mark the packets of firewall-mark services.
 	Marks []fwmark.Rule
-	// SNAT lists the rules that replace the source of connections.
+	// SNAT lists the source NAT rules for connections that IPVS forwards.
 	SNAT    []snat.Rule
 	NoTrack NoTrack
-	// Untouched marks those of our services that stay as they are in the kernel, because the role of
-	// their router is not decided yet, or their removed anycast address lingers.
+	// Untouched holds the IPVS services that must be left as they are in the kernel, either because their router's role
+	// isn't decided yet, or because they belong to a removed anycast VIP that's lingering.
 	Untouched map[ipvsctl.ServiceKey]bool
-	Announce  map[arp.Target]arp.Schedule
-	// Epochs maps each announced address to the start of its mastership. A new mastership
-	// starts the announcements over.
+	// Announce holds the VIPs to announce with gratuitous ARP or neighbor advertisements, and when to do so.
+	Announce map[arp.Target]arp.Schedule
+	// Epochs holds the Role.Epoch of each announced VIP. When it changes, as in a takeover, the announcements start
+	// over.
 	Epochs map[arp.Target]time.Time
-	// Pools holds the pools of all services, whatever the roles are.
+	// Pools holds the pools of all services, even those for which this node is only a backup.
 	Pools map[ipvsctl.ServiceKey]Pool
-	// Failed lists the drains of failed servers in these pools. So a backup knows how much time is left.
+	// Failed lists the failed real servers in Pools with their drain deadlines. A backup tracks them too, so that a
+	// takeover doesn't restart the drain.
 	Failed FailedDests
 	// Next is when the state has to be computed again even if no input changes. Zero means never.
 	Next time.Time
 }
 
-// Compute computes the desired state.
+// Compute returns the state that the host should be in, given the inputs. It doesn't update Inputs.Removed, so the
+// director uses Inputs.ComputeNext instead.
 func Compute(in Inputs) State {
 	if in.Probes == nil {
 		in.Probes = NewProbes(in.Config)
@@ -101,7 +112,8 @@ func Compute(in Inputs) State {
 	}
 
 	elsewhere := make(map[string]bool) // the routers that only other nodes run
-	handovers := make(map[string]bool) // the routers whose IPVS entries two directors may have at the moment
+	// handovers holds the routers whose IPVS services may currently be loaded on two nodes.
+	handovers := make(map[string]bool)
 	for _, v := range in.Routers {
 		role := in.Roles[v.Name]
 		elsewhere[v.Name] = !v.RunsHere()
@@ -142,6 +154,7 @@ func Compute(in Inputs) State {
 		switch {
 		case in.serves(router, key) || preloaded:
 			loaded := service(&s, listen, pool)
+			// With LoadAlways, backups have the service loaded too, just as two nodes do during a handover.
 			if handovers[router] || s.LoadAlways {
 				pauseDirectors(loaded.Dests, in.Directors)
 			}
@@ -173,7 +186,8 @@ func Compute(in Inputs) State {
 	return d
 }
 
-// addHeld adds the addresses, routes and rules of a router that holds them. A master also announces the addresses.
+// addHeld adds the VIPs, routes and rules of a router whose VIPs this node holds. If the node is master, it also
+// schedules their announcements.
 func (d *State) addHeld(v config.VRRP, role Role) {
 	for _, address := range HeldAddresses(v) {
 		d.Addresses = append(d.Addresses, address)
@@ -191,10 +205,10 @@ func (d *State) addHeld(v config.VRRP, role Role) {
 	d.Routing.Rules = append(d.Routing.Rules, moving.Rules...)
 }
 
-// schedule returns when to announce an address. The previous master keeps the address until it hears
-// the first quick repetition, and may answer ARP requests until then. The quick repetitions correct the neighbours that
-// got such an answer. A moving MAC address needs one more repetition, because the last packets of the previous master
-// may have misled switches.
+// schedule returns when to announce a VIP. The previous master keeps the VIP until it hears the first quick repeat, and
+// may answer ARP requests until then, so the quick repeats correct any neighbors that got such an answer. If the MAC
+// address moves too, one more repeat is needed, because the previous master's last packets may have misled the
+// switches.
 func schedule(g config.GARP, movingMAC bool) arp.Schedule {
 	s := arp.Schedule{
 		Burst:     g.Burst,
@@ -210,7 +224,8 @@ func schedule(g config.GARP, movingMAC bool) arp.Schedule {
 	return s
 }
 
-// ServiceKey returns the key of a service at one of its listeners.
+// ServiceKey returns the key that identifies a service in the IPVS table, for one of the addresses and ports that it
+// listens on.
 func ServiceKey(s config.Service, listen netip.AddrPort) ipvsctl.ServiceKey {
 	if s.FWMark != 0 {
 		return ipvsctl.ServiceKey{FWMark: s.FWMark, Family: ipvsctl.FamilyOf(listen.Addr())}
@@ -218,7 +233,7 @@ func ServiceKey(s config.Service, listen netip.AddrPort) ipvsctl.ServiceKey {
 	return ipvsctl.ServiceKey{Protocol: ProtocolOf(&s), Address: listen.Addr(), Port: listen.Port()}
 }
 
-// service returns the IPVS service of a listener, with the servers of its pool as destinations.
+// service builds the IPVS service for one of s's listen addresses, with the pool's real servers as its destinations.
 func service(s *config.Service, listen netip.AddrPort, pool Pool) ipvsctl.Service {
 	out := ipvsctl.Service{
 		Key:               ServiceKey(*s, listen),
@@ -251,7 +266,8 @@ func service(s *config.Service, listen netip.AddrPort, pool Pool) ipvsctl.Servic
 	return out
 }
 
-// DestKey returns the key of a real server at a listener. A real server without its own port uses the listener's port.
+// DestKey returns the key that identifies a real server within the IPVS service at listen. It uses the listener's port
+// if the server has none of its own, or redirects the port itself.
 func DestKey(real config.Real, listen netip.AddrPort) ipvsctl.DestKey {
 	if real.Redirects {
 		return ipvsctl.DestKey{Address: real.Address, Port: listen.Port()}
@@ -259,7 +275,8 @@ func DestKey(real config.Real, listen netip.AddrPort) ipvsctl.DestKey {
 	return ipvsctl.DestKey{Address: real.Address, Port: cmp.Or(real.Port, listen.Port())}
 }
 
-// members returns the real servers of a service with their health. It overwrites the buffer, which may be nil.
+// members returns the input for decidePool: each of a service's real servers at one listener, with its health and
+// overrides, in the order of s.Real. It reuses and overwrites buffer, which may be nil.
 func members(buffer []member, s *config.Service, listen netip.AddrPort, in *Inputs) []member {
 	buffer = slices.Grow(buffer[:0], len(s.Real))
 	out := buffer[:len(s.Real)]
@@ -295,7 +312,8 @@ func members(buffer []member, s *config.Service, listen netip.AddrPort, in *Inpu
 	return out
 }
 
-// ProtocolOf returns the protocol of a service. The configuration has validated its name.
+// ProtocolOf returns a service's protocol as an IPVS value. It can't fail, because loading the config validated the
+// name.
 func ProtocolOf(s *config.Service) ipvsctl.Protocol {
 	protocol, _ := ipvsctl.ParseProtocol(s.Protocol)
 	return protocol
@@ -309,11 +327,12 @@ func forwardBy(s *config.Service, real *config.Real) ipvsctl.Forward {
 	return forwarding.IPVS(s.Forward)
 }
 
-// dummyAddress is the IPv4 dummy address (RFC 7600, section 4.8). It appears in the adverts of a
-// virtual router without addresses, because an advert must have at least one (RFC 9568, section 5.2.5).
+// dummyAddress is the IPv4 dummy address (RFC 7600, section 4.8). A virtual router without VIPs advertises it, because
+// an advert must contain at least one address (RFC 9568, section 5.2.5).
 var dummyAddress = netip.AddrFrom4([4]byte{192, 0, 0, 8})
 
-// Routers returns the virtual routers of this node: those whose priorities list it.
+// Routers returns the speaker's config for each virtual router in which this node has a priority. Priority and
+// preemption are those of a healthy node, before trackers and later policy decisions change them.
 func Routers(cfg *config.Config) []vrrp.RouterConfig {
 	all := cfg.Routers()
 	routers := make([]vrrp.RouterConfig, 0, len(all))
@@ -354,8 +373,8 @@ func Routers(cfg *config.Config) []vrrp.RouterConfig {
 	return routers
 }
 
-// backupPriority returns the highest priority that another node can reach. It is zero if the file does not name the
-// nodes, because each may then have a file of its own.
+// backupPriority returns the highest priority that any other node can reach, including tracker weights. It's zero if
+// the config doesn't name the nodes, because each may then have a different config.
 func backupPriority(cfg *config.Config, v config.VRRP) (highest uint8) {
 	for node, base := range v.Priorities.ByNode {
 		if node != cfg.Node {
@@ -365,7 +384,7 @@ func backupPriority(cfg *config.Config, v config.VRRP) (highest uint8) {
 	return highest
 }
 
-// ServiceKeys returns the keys of a service at all of its listeners.
+// ServiceKeys returns the IPVS keys of a service, one for each address and port that it listens on.
 func ServiceKeys(s config.Service) []ipvsctl.ServiceKey {
 	return slicesx.Map(s.Listen, func(listen netip.AddrPort) ipvsctl.ServiceKey {
 		return ServiceKey(s, listen)

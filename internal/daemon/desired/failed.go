@@ -10,19 +10,20 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// FailedDest is a real server that drains because it has failed. It stays listed after its time is over, until it
-// recovers, so that its drain does not begin again.
+// FailedDest is a real server that's draining because it failed its health checks, with on_failure = "drain". It stays
+// listed past its deadline until it recovers, so that the drain doesn't start again.
 type FailedDest struct {
 	Service ipvsctl.ServiceKey `json:"service"`
 	Dest    ipvsctl.DestKey    `json:"dest"`
-	CutAt   time.Time          `json:"cut_at"`
+	// CutAt is the deadline at which the server leaves the IPVS table, cutting any remaining connections.
+	CutAt time.Time `json:"cut_at"`
 }
 
 func (f FailedDest) compare(other FailedDest) int {
 	return cmp.Or(f.Service.Compare(other.Service), f.Dest.Compare(other.Dest))
 }
 
-// FailedDests is sorted by service and server.
+// FailedDests is a list of failed real servers, sorted by service and then by server for binary search.
 type FailedDests []FailedDest
 
 // cutAt returns the end of a server's drain, or zero if the server is not listed.
@@ -34,7 +35,7 @@ func (all FailedDests) cutAt(service ipvsctl.ServiceKey, dest ipvsctl.DestKey) t
 	return all[i].CutAt
 }
 
-// failedDests returns the servers of a pool that drain after a failure, or have drained.
+// failedDests returns the real servers in a pool that are draining after a failure, or have finished doing so.
 func failedDests(s *config.Service, listen netip.AddrPort, pool Pool) (failed []FailedDest) {
 	for i, entry := range pool.Entries {
 		if !entry.CutAt.IsZero() {

@@ -12,25 +12,28 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Lingering is what a host does for the TCP connections of virtual addresses that have changed their master.
+// Lingering is what this host has to do about open TCP connections after VIPs have moved to a new master. Package
+// linger computes it.
 type Lingering struct {
-	// Relays lists the addresses of this node whose previous master still has connections.
+	// Relays lists the VIPs that this node holds, but whose previous master still has connections to finish.
 	Relays []relay.Relay
-	// Hidden lists the addresses that this node has handed over, and at which its connections may finish.
+	// Hidden lists the VIPs that this node has handed over, but on which it lets its own connections finish.
 	Hidden []relay.Hidden
-	// Services has the IPVS services at hidden addresses that stay in the kernel.
+	// Services holds the IPVS services on the Hidden VIPs that stay in the kernel in the meantime.
 	Services map[ipvsctl.ServiceKey]KeptService
-	// Gone lists the addresses that another node has, and at which no connection of this node can continue.
+	// Gone lists the VIPs that another node holds, and on which none of this node's connections can continue.
 	Gone []netip.Addr
 }
 
-// KeptService is a listener of an IPVS service that lingers.
+// KeptService describes an IPVS service that stays in the kernel after a handover, so that its connections can finish.
 type KeptService struct {
+	// Address is the service's VIP.
 	Address netip.Addr
-	SNAT    bool
+	// SNAT is true if the service uses source NAT.
+	SNAT bool
 }
 
-// HasRules reports whether any address is relayed or hidden.
+// HasRules reports whether any VIP is relayed or hidden, which requires nftables rules.
 func (l Lingering) HasRules() bool { return len(l.Relays) > 0 || len(l.Hidden) > 0 }
 
 // Equal reports whether two states are equal.
@@ -41,7 +44,7 @@ func (l Lingering) Equal(other Lingering) bool {
 		reflect.DeepEqual(l.Hidden, other.Hidden)
 }
 
-// ServicePorts returns the ports at which some services serve an address.
+// ServicePorts returns the protocols and ports on which the given services accept connections to a VIP.
 func ServicePorts(services []config.Service, address netip.Addr) (ports relay.Ports) {
 	for i := range services {
 		s := &services[i]
@@ -84,7 +87,8 @@ func ReplySources(s *config.Service, listen netip.AddrPort) (sources []relay.Ser
 	return sources
 }
 
-// serves reports whether the connections of a service pass through this node.
+// serves reports whether a service's connections pass through this node, because it either holds the router's VIPs or
+// is letting the service's connections finish after a handover.
 func (in *Inputs) serves(router string, key ipvsctl.ServiceKey) bool {
 	_, lingers := in.Lingering[key]
 	return lingers || in.Roles[router].Holds()

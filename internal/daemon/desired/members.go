@@ -14,10 +14,11 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// ServerName names a real server of a service, as an override does.
+// ServerName identifies a real server by the service name and server name that overrides use.
 type ServerName struct{ Service, Real string }
 
-// Select returns the real servers that a request means. Each of its addresses must mean at least one.
+// Select returns the real servers that a request's addresses refer to. It fails if the request has no address, or if
+// one of them matches no server.
 func Select(c *config.Config, request api.MembersRequest) (map[ServerName]bool, error) {
 	if len(request.Addresses) == 0 {
 		return nil, api.Invalid("the address of a real server is missing")
@@ -35,7 +36,8 @@ func Select(c *config.Config, request api.MembersRequest) (map[ServerName]bool, 
 	return selected, nil
 }
 
-// serversAt returns the real server at an address in one service or, if that is empty, those in all services.
+// serversAt returns the real server with the given address in the named service. If service is empty, it returns the
+// matching servers in all services. It fails if there are none.
 func serversAt(c *config.Config, service, address string) (found []ServerName, err error) {
 	if service != "" {
 		_, real, err := FindReal(c, service, address)
@@ -52,6 +54,7 @@ func serversAt(c *config.Config, service, address string) (found []ServerName, e
 	return found, nil
 }
 
+// allReals returns the sorted names of all real servers in the config, without duplicates.
 func allReals(c *config.Config) (names []string) {
 	for _, s := range c.Services {
 		for _, real := range s.Real {
@@ -62,16 +65,19 @@ func allReals(c *config.Config) (names []string) {
 	return slices.Compact(names)
 }
 
-// Member is a real server at one listener. Its weight has to be read from the kernel, with these keys.
+// Member is the API's description of a real server at one listener. It doesn't include the weight, which the caller has
+// to read from the kernel using ServiceKey and DestKey.
 type Member struct {
 	api.Member
 	ServiceKey ipvsctl.ServiceKey
 	DestKey    ipvsctl.DestKey
-	// VIPTest is the ID of its test at the virtual address. It is empty unless that could take it out of the pool.
+	// VIPTest is the ID of the check that tests whether the server answers at the VIP. It's empty unless failing that
+	// check would take the server out of the pool.
 	VIPTest string
 }
 
-// Members returns the place of some real servers in their pools. The table is the desired one.
+// Members describes the selected real servers at each of their listeners: their health, their overrides, and whether
+// the pool needs them. table is the desired IPVS table, not the kernel's.
 func (in *Inputs) Members(selected map[ServerName]bool, table ipvsctl.Table) (all []Member) {
 	for listen, s := range config.Listeners(in.Config.Services) {
 		all = append(all, in.membersAt(s.At(listen), listen, selected)...)
@@ -90,6 +96,7 @@ func (in *Inputs) Members(selected map[ServerName]bool, table ipvsctl.Table) (al
 	return all
 }
 
+// membersAt does the work of Members for a single listener, except that it doesn't set Idle.
 func (in *Inputs) membersAt(s config.Service, listen netip.AddrPort, selected map[ServerName]bool) (all []Member) {
 	var positions []int
 	for i, real := range s.Real {
@@ -135,8 +142,9 @@ func (in *Inputs) membersAt(s config.Service, listen netip.AddrPort, selected ma
 	return all
 }
 
-// addResults adds the results of a member's deciding check, and of its Member.VIPTest. The first failure of that test
-// counts, because the server is still up then. An inconclusive test counts as passed, as it does in the pool.
+// addResults fills in m's latest check result, and when the server last passed. check is the verdict that lastChecks
+// chose, and vipTest is Member.VIPTest. A single failure of the VIP test already keeps the server from counting as
+// passed, even though it's still up at that point. An inconclusive VIP test counts as passed, as it does in the pool.
 func (in *Inputs) addResults(m *api.Member, check healthcheck.Verdict, vipTest string) {
 	m.Result = describeResult(check)
 	began := passBegan(check)
@@ -158,15 +166,17 @@ func describeResult(v healthcheck.Verdict) string {
 	return cmp.Or(string(v.Reason), "not checked yet") + phrase.IfSet(": %s", v.Detail)
 }
 
-// needs reports whether a pool needs the members at some positions for its quorum. Without a quorum, it needs each
-// member that is up, or gets clients in a panic: the checks do not show which of those still answers.
+// needs reports whether a pool would be below its quorum without the members at the given positions. If it's already
+// below, it needs every member that's up or that gets clients in a panic, because the checks don't show which of those
+// still answer.
 func needs(policy config.Pool, members []member, positions []int, quorum Quorum, now time.Time) bool {
 	remaining := slices.Clone(members)
 	for _, i := range positions {
 		remaining[i].mode = excluded
 	}
 	for i := range remaining {
-		if remaining[i].health == healthcheck.Unknown { // it gets no clients either
+		// A server that hasn't been checked yet gets no clients, so it can't stand in for the others.
+		if remaining[i].health == healthcheck.Unknown {
 			remaining[i].mode = excluded
 		}
 	}
@@ -176,8 +186,8 @@ func needs(policy config.Pool, members []member, positions []int, quorum Quorum,
 	return after.Below() && (after.Up < before.Up || getsClients)
 }
 
-// lastChecks returns the verdict that decides since when a server is known to work: that with the oldest pass if all
-// checks must pass, and otherwise that with the newest.
+// lastChecks picks the one verdict among a real server's checks that shows how recently it was known to work. That's
+// the check with the oldest pass if all must pass, or the one with the newest if healthyWhen is "any".
 func lastChecks(
 	healthyWhen string, targets []healthcheck.Target, health map[string]healthcheck.Verdict,
 ) healthcheck.Verdict {
@@ -188,12 +198,13 @@ func lastChecks(
 	return health[slices.MinFunc(targets, byPass).ID]
 }
 
-// inconclusive lists the reasons of checks that could not be made.
+// inconclusive lists the reasons which mean that a check couldn't be carried out, and so says nothing about the server.
 var inconclusive = []healthcheck.Reason{
 	healthcheck.ReasonResources, healthcheck.ReasonCannot, healthcheck.ReasonPanic, healthcheck.ReasonInvalid,
 }
 
-// passBegan returns when the last check of a target began. It is zero unless that has passed, and the target is up.
+// passBegan returns when a target's last check started, provided that it passed and the target is up. Otherwise it
+// returns zero.
 func passBegan(v healthcheck.Verdict) time.Time {
 	confirmed := !v.Known && v.Falling == 0 && !slices.Contains(inconclusive, v.Reason)
 	if v.Status != healthcheck.Up || !confirmed {

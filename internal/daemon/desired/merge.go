@@ -11,14 +11,15 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
-// maxRecords is how many of the newest overrides are kept for other directors.
+// maxRecords limits how many revoked overrides and maintenance requests are kept to pass on to other nodes.
 const maxRecords = 1000
 
-// stampOf returns the stamp of an override. An override from an earlier version has no stamp, so its time is used.
+// stampOf returns the number that orders an override relative to others. Overrides from earlier versions have no Stamp,
+// so their creation time in milliseconds is used.
 func stampOf(o Override) int64 { return cmp.Or(o.Stamp, o.At.UnixMilli()) }
 
-// NextStamp returns the stamp for a new override, which is higher than every known stamp. So the clocks
-// of the nodes matter only for overrides that were set while the nodes could not reach each other.
+// NextStamp returns the Stamp for a new override, which is higher than all known stamps. That way, the nodes' clocks
+// only matter for overrides that were set while the nodes couldn't reach each other.
 func (all Overrides) NextStamp(now time.Time) int64 {
 	next := now.UnixMilli()
 	for _, o := range all {
@@ -27,7 +28,8 @@ func (all Overrides) NextStamp(now time.Time) int64 {
 	return next
 }
 
-// newer reports whether a replaces b. Both nodes of a pair get the same result, even if the stamps are equal.
+// newer reports whether override a supersedes b. Ties between equal stamps are broken by content, so that both nodes
+// reach the same result.
 func newer(a, b Override) bool {
 	if stampOf(a) != stampOf(b) {
 		return stampOf(a) > stampOf(b)
@@ -36,8 +38,8 @@ func newer(a, b Override) bool {
 	return content(a) > content(b)
 }
 
-// Merge adds the overrides from the list others that are unknown or newer. The result next is the merged list, and the
-// result adopted lists only the overrides that it took from others.
+// Merge combines two lists of overrides, keeping the newer one wherever both have the same kind for the same real
+// server. It returns the merged list as next, and the overrides that it took from others as adopted.
 func (all Overrides) Merge(others Overrides) (next, adopted Overrides) {
 	type subject struct{ service, real, what string }
 	next = slices.Clone(all)
@@ -62,8 +64,8 @@ func (all Overrides) Merge(others Overrides) (next, adopted Overrides) {
 	return next, adopted
 }
 
-// Split separates the overrides in effect from the records for other directors: revoked overrides and requests for
-// maintenance.
+// Split separates the overrides that are in effect from the records that are only kept for other nodes, namely revoked
+// overrides and maintenance requests. It keeps only the newest maxRecords records.
 func (all Overrides) Split() (active, records Overrides) {
 	for _, o := range all {
 		if o.Revoked || o.What == api.OverrideMaintenance {
@@ -81,7 +83,8 @@ func (all Overrides) Split() (active, records Overrides) {
 	return active, records
 }
 
-// Shared returns the overrides for both nodes of a pair.
+// Shared returns the overrides to send to the other node, which are all those not limited to this one. Each has its
+// Stamp set.
 func (all Overrides) Shared() (shared Overrides) {
 	for _, o := range all {
 		o.Stamp = stampOf(o)
@@ -92,8 +95,8 @@ func (all Overrides) Shared() (shared Overrides) {
 	return shared
 }
 
-// Received returns the overrides of another node that apply to a configuration. The argument ahead is how far that
-// node's clock is ahead of ours.
+// Received validates overrides that came from another node. It drops those that don't apply to the config c, sanitizes
+// their text, and converts their times to our clock. ahead is how far the other node's clock is ahead of ours.
 func (all Overrides) Received(c *config.Config, ahead time.Duration) (valid Overrides) {
 	onOurClock := func(t time.Time) time.Time {
 		if t.IsZero() {

@@ -15,7 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Override is an operator's override of one real server of a service.
+// Override is an operator's manual change to one real server of a service: a drain, a disable or a weight.
 type Override = api.OverrideRecord
 
 // Overrides is a list of overrides, with at most one of each kind per real server.
@@ -33,7 +33,7 @@ func (all Overrides) Of(service string, real config.Real) []api.Override {
 	return list
 }
 
-// ForPeers returns the overrides in the form in which the other directors receive them.
+// ForPeers returns the overrides in the short form that status messages carry to the other nodes.
 func (all Overrides) ForPeers() []peermsg.Override {
 	return slicesx.Map(all, func(o Override) peermsg.Override {
 		if o.What == api.OverrideWeight {
@@ -43,7 +43,7 @@ func (all Overrides) ForPeers() []peermsg.Override {
 	})
 }
 
-// apply changes the weight and the mode of a member as its overrides demand.
+// apply sets a real server's weight and mode according to its overrides.
 func (m *member) apply(list []api.Override) {
 	for _, o := range list {
 		switch {
@@ -84,14 +84,15 @@ func FindReal(c *config.Config, service, name string) (config.Service, config.Re
 		service, name, safetext.List(names))
 }
 
-// realsNamed returns all real servers of a service that a result of realName can mean.
+// realsNamed returns all of a service's real servers that name could refer to. name must be normalized with realName.
 func realsNamed(s config.Service, name string) []config.Real {
 	return slicesx.Filter(s.Real, func(r config.Real) bool {
 		return r.String() == name || r.Address.String() == name || withListenersPort(s, r, name)
 	})
 }
 
-// realName returns the usual spelling of an address that an operator has typed, with or without a port.
+// realName normalizes an address that an operator has typed, with or without a port. Anything else is returned
+// unchanged.
 func realName(typed string) string {
 	withoutBrackets := strings.Trim(typed, "[]")
 	if addr, err := netip.ParseAddr(withoutBrackets); err == nil {
@@ -115,8 +116,8 @@ func withListenersPort(s config.Service, r config.Real, name string) bool {
 	})
 }
 
-// Obey applies an operator's order to a copy of the overrides, and reports whether the copy differs. An override that
-// the order revokes stays in the copy, marked as revoked.
+// Obey applies an operator's order, such as drain or enable, to a copy of the overrides, and reports whether anything
+// changed. by says who gave the order. An override that the order revokes stays in the copy, marked as revoked.
 func (all Overrides) Obey(c *config.Config, order api.Order, by string, now time.Time) (Overrides, bool, error) {
 	s, real, err := FindReal(c, order.Service, order.Real)
 	if err != nil {
@@ -169,8 +170,8 @@ func (all Overrides) Obey(c *config.Config, order api.Order, by string, now time
 	return append(others, o), true, nil
 }
 
-// Revocation returns the record of an order that ends an override, whether or not this node has that override. For
-// other orders it returns nothing.
+// Revocation returns the record that revokes an override, for an order such as undrain or enable. Unlike Obey, it does
+// so even if this node doesn't have that override. It returns nil for other orders and for unknown servers.
 func Revocation(c *config.Config, order api.Order, by string, now time.Time) Overrides {
 	s, real, err := FindReal(c, order.Service, order.Real)
 	if err != nil || api.RevokedBy(order.Action) == "" {
@@ -180,13 +181,14 @@ func Revocation(c *config.Config, order api.Order, by string, now time.Time) Ove
 	return Overrides{{Service: s.Name, Real: real.String(), Override: o, Stamp: order.Stamp, Revoked: true}}
 }
 
-// hasRealOf reports whether a configuration has the real server of an override, under exactly that name.
+// hasRealOf reports whether the config contains an override's real server, under exactly that name.
 func hasRealOf(c *config.Config, o Override) bool {
 	_, real, err := FindReal(c, o.Service, o.Real)
 	return err == nil && real.String() == o.Real
 }
 
-// DropUnconfigured returns the overrides of configured real servers, and a message for each override that it drops.
+// DropUnconfigured removes the overrides whose real servers are no longer in the config. It returns the rest, and a
+// message for each one that it dropped.
 func (all Overrides) DropUnconfigured(c *config.Config) (kept Overrides, dropped []string) {
 	for _, o := range all {
 		if !hasRealOf(c, o) {
@@ -200,10 +202,13 @@ func (all Overrides) DropUnconfigured(c *config.Config) (kept Overrides, dropped
 	return kept, dropped
 }
 
-// EndDrains returns a copy of the overrides in which each complete drain has its end time. A drain is complete if all
-// entries of the real server have weight 0 and no open connections, or after its timeout. Only the node that holds the
-// address knows the connections. On other nodes a drain ends with its timeout. If persistent clients stay at weight 0,
-// any of them can open a connection at any moment, so the drain also waits for their templates to expire.
+// EndDrains returns a copy of the overrides with Ended set on each drain that's complete, and reports whether it set
+// any. A drain is complete once the real server has weight 0 and no open connections on every listener, or when it
+// times out. Only the node that holds the VIP can see the connections, so on other nodes a drain only ends by timing
+// out.
+//
+// If persistent clients stay on a server at weight 0, any of them could open a new connection at any moment, so the
+// drain also waits for their persistence templates to expire.
 func (all Overrides) EndDrains(
 	c *config.Config, r KernelReading, roles map[string]Role, now time.Time,
 ) (Overrides, bool) {
@@ -246,15 +251,18 @@ func (all Overrides) EndDrains(
 	return next, changed
 }
 
-// KernelReading is the result of reading the services with draining real servers from the kernel.
+// KernelReading is a reading of the IPVS services that have draining real servers.
 type KernelReading struct {
-	Live       ipvsctl.LiveTable
-	OK         bool       // Live was read without an error
-	Activities Activities // after this reading
-	Before     Activities // after the previous one
+	Live ipvsctl.LiveTable
+	// OK is true if Live was read without an error.
+	OK bool
+	// Activities is the draining servers' activity including this reading.
+	Activities Activities
+	// Before is their activity as of the previous reading.
+	Before Activities
 }
 
-// RealCount sums up the entries of one real server at all listeners.
+// RealCount sums up one real server's IPVS entries across all listeners of a service.
 type RealCount struct {
 	services         int    // how many of the server's listeners have their service in the kernel
 	Dests            int    // how many of these services have an entry for the server
@@ -293,8 +301,7 @@ func ListenersOf(s config.Service, real config.Real) []netip.AddrPort {
 	return slices.DeleteFunc(slices.Clone(s.Listen), lacksReal)
 }
 
-// HoldsAny reports whether this node has the address of a listener at which the
-// real server serves.
+// HoldsAny reports whether this node holds the VIP of at least one listener that the real server serves.
 func HoldsAny(s config.Service, real config.Real, roles map[string]Role) bool {
 	for _, listen := range ListenersOf(s, real) {
 		role := roles[s.Router(listen)]
@@ -305,8 +312,7 @@ func HoldsAny(s config.Service, real config.Real, roles map[string]Role) bool {
 	return false
 }
 
-// holdsAll reports whether this node has the addresses of all listeners at which the
-// real server serves.
+// holdsAll reports whether this node holds the VIPs of all listeners that the real server serves.
 func holdsAll(s config.Service, real config.Real, roles map[string]Role) bool {
 	for _, listen := range ListenersOf(s, real) {
 		role := roles[s.Router(listen)]

@@ -14,9 +14,9 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// path is a route through IPVS to one real server, for checks that go to a virtual address. It is a
-// firewall-mark service with one destination. The packets of such a check have that mark. A director keeps its paths
-// loaded in every role.
+// path is a route through IPVS to one real server, for health checks that are addressed to a VIP. It's implemented as a
+// firewall-mark service with that server as its only destination, and the check's packets carry the mark. A node keeps
+// its paths loaded even as a backup.
 type path struct {
 	real    netip.Addr
 	port    uint16 // the port that NAT maps to; zero keeps the port
@@ -24,7 +24,7 @@ type path struct {
 	tunnel  ipvsctl.Tunnel
 }
 
-// pathOf returns the path that a check through the virtual address takes to a real server.
+// pathOf returns the IPVS path by which a health check that's addressed to the VIP reaches one real server.
 func pathOf(s config.Service, c config.Check, real config.Real, listen netip.AddrPort) path {
 	p := path{real: real.Address, forward: forwardBy(&s, &real), tunnel: Tunnel(&s, &real)}
 	if p.forward == ipvsctl.NAT {
@@ -35,8 +35,9 @@ func pathOf(s config.Service, c config.Check, real config.Real, listen netip.Add
 
 func (p path) String() string { return fmt.Sprintf("%s %s %d %v", p.forward, p.real, p.port, p.tunnel) }
 
-// addPaths gives each path a mark. The mark is a hash of the path's name, so it does not change when
-// other paths do. If two paths have the same hash, the second one gets the next free mark.
+// addPaths fills in p.Paths and p.marks with a firewall-mark service for each path that checks through a VIP need. The
+// mark is a hash of the path's name, so it doesn't change when other paths do. If two paths have the same hash, the
+// second one gets the next free mark.
 func (p *Probes) addPaths(cfg *config.Config) {
 	p.marks = make(map[path]uint32)
 	schedulers := make(map[path]string)
@@ -48,7 +49,9 @@ func (p *Probes) addPaths(cfg *config.Config) {
 			for _, c := range s.ChecksOf(real) {
 				checkPath := pathOf(*s, c, real, listen)
 				if c.ThroughVIP && schedulers[checkPath] == "" {
-					schedulers[checkPath] = s.Scheduler // the service needs its kernel module anyway
+					// Any scheduler would do for a single destination, but the service needs this one's kernel module
+					// anyway.
+					schedulers[checkPath] = s.Scheduler
 				}
 			}
 		}
@@ -83,8 +86,8 @@ func (p *Probes) addPaths(cfg *config.Config) {
 	}
 }
 
-// stopped reports whether this node has shut down, and no connection passes through it. Then none of our IPVS
-// services may stay.
+// stopped reports whether this node has shut down all its routers and has no lingering services. At that point, none of
+// haldir's IPVS services may stay in the kernel.
 func (in Inputs) stopped() bool {
 	for _, role := range in.Roles {
 		if role.Reason != vrrp.ReasonShutdown || role.Holds() {
@@ -94,8 +97,8 @@ func (in Inputs) stopped() bool {
 	return len(in.Roles) > 0 && len(in.Lingering) == 0
 }
 
-// ownedElsewhere reports whether another node owns the addresses of a router. The owner might send its adverts from one
-// of these addresses, even while this node holds it.
+// ownedElsewhere reports whether another node is the VRRP owner (priority 255) of a router's VIPs. The owner might send
+// its adverts from one of those VIPs, even while this node holds it.
 func ownedElsewhere(v config.VRRP) bool {
 	if !v.RunsHere() || v.Priority == vrrp.OwnerPriority {
 		return false
@@ -108,17 +111,17 @@ func ownedElsewhere(v config.VRRP) bool {
 	return false
 }
 
-// anyThroughVIP reports whether one of the checks goes through the virtual address.
+// anyThroughVIP reports whether any of the health checks is addressed to the VIP rather than to the real server.
 func anyThroughVIP(checks []config.Check) bool {
 	return slices.ContainsFunc(checks, func(c config.Check) bool { return c.ThroughVIP })
 }
 
-// pathSysctls returns the kernel parameters for packets from a virtual address. By default the kernel
-// drops packets whose source is one of its own addresses. On the master, that affects the adverts of a node that owns
-// the address. It also affects the replies of real servers to checks through the virtual address, unless they come back
-// by NAT.
+// pathSysctls returns the accept_local sysctls that let the host receive packets whose source is one of its VIPs, which
+// the kernel drops by default. A master needs them for adverts from a node that owns the VIP. It also needs them for
+// real servers' replies to checks through the VIP, unless those come back by NAT.
 func pathSysctls(cfg *config.Config) []netif.Sysctl {
-	checked := make(map[string]bool) // the virtual routers with checks through the virtual address
+	// checked holds the names of the blocks whose services have such checks.
+	checked := make(map[string]bool)
 	for _, s := range cfg.Services {
 		checkedThroughVIP := func(r config.Real) bool { return anyThroughVIP(s.ChecksOf(r)) }
 		if !s.NAT() && slices.ContainsFunc(s.Real, checkedThroughVIP) {

@@ -13,23 +13,28 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Probes holds the targets of all checks in a configuration. Identical checks of several services
-// share one target.
+// Probes lists the checks that the checker has to run for a config, for both real servers and trackers. Each check of
+// one server is a "target" with a unique ID. Identical checks in several services share a target.
 type Probes struct {
 	Targets []healthcheck.Target
 	ids     map[healthcheck.Target]string // maps a target, with its ID field empty, to its ID
-	Users   map[string][]string           // names of the services, or of the virtual router, by ID
-	Tracked map[string]bool               // IDs of the trackers of virtual routers
-	// VIPProbes lists the checks that test whether real servers answer at the virtual addresses. IsVIPProbe holds the
-	// IDs of these checks. The function markFailuresAtVIP decides whether their verdicts take a server out of its pool.
+	// Users maps each target's ID to the services that use it or, for a tracker, to its virtual router.
+	Users map[string][]string
+	// Tracked holds the IDs of the targets that belong to trackers.
+	Tracked map[string]bool
+	// VIPProbes lists the automatic checks that test whether real servers answer packets sent to a VIP, and IsVIPProbe
+	// holds their IDs. markFailuresAtVIP decides whether a failure takes a server out of its pool.
 	VIPProbes  []healthcheck.Target
 	IsVIPProbe map[string]bool
-	marks      map[path]uint32            // the firewall mark of each path
-	Paths      []ipvsctl.Service          // one firewall-mark service for each path
-	reals      map[listener][]checkedReal // the real servers of listeners with checks
+	// marks holds the firewall mark of each IPVS path that checks through a VIP take.
+	marks map[path]uint32
+	// Paths holds the firewall-mark services that steer each check through a VIP to its real server.
+	Paths []ipvsctl.Service
+	// reals caches the targets of each listener's real servers, in config order.
+	reals map[listener][]checkedReal
 }
 
-// listener is one listener of a service.
+// listener identifies one address and port that a service listens on.
 type listener struct {
 	service string
 	listen  netip.AddrPort
@@ -40,10 +45,11 @@ type checkedReal struct {
 	address netip.Addr
 	port    uint16
 	targets []healthcheck.Target
-	reach   string // the ID of its check at the virtual address; empty if it has none
+	// reach is the ID of the check that tests whether the server answers at the VIP, or empty if there's none.
+	reach string
 }
 
-// NewProbes returns the Probes of a configuration, and of the servers that are no longer in it but still drain.
+// NewProbes returns the checks for a config, plus those of any removed real servers that are still draining.
 func NewProbes(cfg *config.Config, removed ...RemovedDest) *Probes {
 	p := &Probes{
 		ids:        make(map[healthcheck.Target]string),
@@ -86,7 +92,8 @@ func NewProbes(cfg *config.Config, removed ...RemovedDest) *Probes {
 	return p
 }
 
-// revealed returns a target with the secrets in place of their placeholders.
+// revealed returns t with the placeholders in its options replaced by the actual secrets, and sets t.Secret if there
+// were any.
 func revealed(t healthcheck.Target, secrets secret.Values) healthcheck.Target {
 	withSecrets := healthcheck.Options(secrets.RevealJSON(string(t.Options)))
 	t.Secret = withSecrets != t.Options
@@ -94,9 +101,9 @@ func revealed(t healthcheck.Target, secrets secret.Values) healthcheck.Target {
 	return t
 }
 
-// add adds a target unless it exists, and returns it with its ID. The ID consists of the type and the address. If
-// checks of the same address differ in their options, a number is appended. For that, the map nameUses counts the
-// targets of each type and address.
+// add registers a target for a service, unless an identical one exists, and returns it with its ID. The ID consists of
+// the check's type and address, plus a number if several checks differ only in other respects. nameUses counts the
+// targets for each type and address, to provide that number.
 func (p *Probes) add(service string, t healthcheck.Target, nameUses map[string]int) healthcheck.Target {
 	id, exists := p.ids[t]
 	if !exists {
@@ -132,7 +139,7 @@ func probeName(t healthcheck.Target) string {
 	return t.Type + " " + t.Address.String()
 }
 
-// probe returns the target of one check, without its ID.
+// probe returns the target that runs the check c against one real server at one listener. Its ID is still empty.
 func (p *Probes) probe(s config.Service, c config.Check, real config.Real, listen netip.AddrPort) healthcheck.Target {
 	t := healthcheck.Target{
 		Type:        c.Type,
@@ -166,7 +173,7 @@ func (p *Probes) probe(s config.Service, c config.Check, real config.Real, liste
 	return t
 }
 
-// TargetsAt returns the targets of the i'th real server of s at a listener.
+// TargetsAt returns the health check targets of s.Real[i] at a listener. It's like TargetsOf, but uses a cache.
 func (p *Probes) TargetsAt(s *config.Service, i int, listen netip.AddrPort) []healthcheck.Target {
 	reals := p.reals[listener{s.Name, listen}]
 	real := &s.Real[i]
@@ -179,7 +186,7 @@ func (p *Probes) TargetsAt(s *config.Service, i int, listen netip.AddrPort) []he
 	return p.TargetsOf(*s, *real, listen)
 }
 
-// TargetsOf returns the targets of a real server at a listener.
+// TargetsOf returns the health check targets of a real server at a listener, with their IDs.
 func (p *Probes) TargetsOf(s config.Service, real config.Real, listen netip.AddrPort) []healthcheck.Target {
 	return slicesx.Map(s.ChecksOf(real), func(c config.Check) healthcheck.Target {
 		t := p.probe(s, c, real, listen)
@@ -191,8 +198,8 @@ func (p *Probes) TargetsOf(s config.Service, real config.Real, listen netip.Addr
 // Has reports whether there is a target with that ID.
 func (p *Probes) Has(id string) bool { return len(p.Users[id]) > 0 }
 
-// JudgeReal combines the verdicts of all targets of a real server. The status is empty before the
-// first verdict.
+// JudgeReal combines the verdicts of a real server's health checks according to the service's healthy_when setting.
+// health is keyed by target ID. The status may be empty if there's no verdict yet.
 func JudgeReal(
 	s *config.Service, targets []healthcheck.Target, health map[string]healthcheck.Verdict,
 ) healthcheck.Verdict {
@@ -210,8 +217,8 @@ func combine(healthyWhen string, verdicts []healthcheck.Verdict) healthcheck.Ver
 	return healthcheck.All(verdicts)
 }
 
-// KnownVerdict returns the verdict of a target. If there is none, it returns the verdict of a different
-// check with the same type and address, which a previous configuration may have had.
+// KnownVerdict looks up a target's verdict in health, and reports whether it found one. It falls back on the verdict of
+// a different check with the same type and address, which a previous config may have had.
 func KnownVerdict(t healthcheck.Target, health map[string]healthcheck.Verdict) (healthcheck.Verdict, bool) {
 	v, ok := health[t.ID]
 	if !ok {
@@ -231,7 +238,8 @@ func KnownVerdict(t healthcheck.Target, health map[string]healthcheck.Verdict) (
 	return v, ok
 }
 
-// TargetsOfAddress returns the targets of a real server in all services. Port 0 matches every port.
+// TargetsOfAddress returns all checks of the real servers with the given address, across all services, including the
+// automatic tests at the VIP. Port 0 matches every port.
 func (p *Probes) TargetsOfAddress(cfg *config.Config, wanted netip.AddrPort) []healthcheck.Target {
 	var found []healthcheck.Target
 	for listen, s := range config.Listeners(cfg.Services) {

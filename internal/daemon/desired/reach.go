@@ -12,8 +12,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
-// reachTarget returns a health check that sends a real server packets addressed to a listener's virtual address. The
-// check passes if the server answers. It returns false if this check is unnecessary or impossible.
+// reachTarget returns an automatic check that sends a real server packets addressed to the listener's VIP, and passes
+// if the server answers. It catches servers that only answer at their own address. The second result is false if the
+// check is unnecessary or impossible.
 func reachTarget(s *config.Service, real *config.Real, listen netip.AddrPort) (healthcheck.Target, bool) {
 	checks := s.ChecksOf(*real)
 	dest := DestKey(*real, listen)
@@ -49,7 +50,8 @@ func reachTarget(s *config.Service, real *config.Real, listen netip.AddrPort) (h
 	}, true
 }
 
-// addReach adds the check of reachTarget, and returns its ID. The ID is empty if there is no such check.
+// addReach registers the check of whether a real server answers at the VIP (see reachTarget), and returns its ID. It
+// returns "" if there's no such check.
 func (p *Probes) addReach(s *config.Service, real *config.Real, listen netip.AddrPort) string {
 	t, possible := reachTarget(s, real, listen)
 	if !possible {
@@ -63,8 +65,7 @@ func (p *Probes) addReach(s *config.Service, real *config.Real, listen netip.Add
 	return t.ID
 }
 
-// ReachOf returns the ID of the check that reachTarget returned for the i'th real server of s and a listener. The ID is
-// empty if there is no such check.
+// ReachOf returns the ID of the check that tests whether s.Real[i] answers at a listener's VIP, or "" if there's none.
 func (p *Probes) ReachOf(s *config.Service, i int, listen netip.AddrPort) string {
 	reals := p.reals[listener{s.Name, listen}]
 	if len(reals) == len(s.Real) {
@@ -73,8 +74,8 @@ func (p *Probes) ReachOf(s *config.Service, i int, listen netip.AddrPort) string
 	return ""
 }
 
-// Answers returns whether a real server answers at the virtual address. A timeout is inconclusive:
-// only a definite failure counts against the server.
+// Answers interprets the verdict of a check that tests whether a real server answers at the VIP. A timeout becomes
+// Unknown, because only a definite failure counts against the server.
 func Answers(v healthcheck.Verdict) healthcheck.Status {
 	if v.Status == healthcheck.Down && v.Reason == healthcheck.ReasonTimeout {
 		return healthcheck.Unknown
@@ -82,9 +83,8 @@ func Answers(v healthcheck.Verdict) healthcheck.Status {
 	return v.Status
 }
 
-// markFailuresAtVIP marks a member as down if it passes its health checks but does not answer at the virtual address.
-// If no member answers there, markFailuresAtVIP changes nothing: this node may be the cause, and the pool would be
-// empty.
+// markFailuresAtVIP marks real servers as down if they pass their health checks but don't answer at the VIP. If no
+// usable server answers there, it changes nothing, because this node may be the cause and the pool would end up empty.
 func markFailuresAtVIP(members []member) {
 	if !slices.ContainsFunc(members, member.servesAtVIP) {
 		return
@@ -97,24 +97,25 @@ func markFailuresAtVIP(members []member) {
 	}
 }
 
-// vipTestCounts reports whether markFailuresAtVIP would mark the i'th member if it failed at the virtual address.
+// vipTestCounts reports whether failing the test at the VIP would take members[i] out of the pool. It only would if
+// another server passes that test; see markFailuresAtVIP.
 func vipTestCounts(members []member, i int) bool {
 	return slices.ContainsFunc(members[:i], member.servesAtVIP) || slices.ContainsFunc(members[i+1:], member.servesAtVIP)
 }
 
-// servesAtVIP reports whether a member could get new connections, and answers at the virtual address.
+// servesAtVIP reports whether a real server could get new connections and is known to answer at the VIP.
 func (m member) servesAtVIP() bool { return m.canServe() && m.reach == healthcheck.Up }
 
-// canServe reports whether a member could get new connections.
+// canServe reports whether a real server could get new connections: it's up, has a weight, and isn't drained or
+// disabled.
 func (m member) canServe() bool {
 	return m.mode == serving && m.weight > 0 && m.health == healthcheck.Up
 }
 
-// failsAtVIP reports whether a member is up but does not answer at the virtual address.
+// failsAtVIP reports whether a real server passes its health checks but doesn't answer at the VIP.
 func (m member) failsAtVIP() bool { return m.health == healthcheck.Up && m.reach == healthcheck.Down }
 
-// unreached reports whether there are members that could serve, but none of them answers at the
-// virtual address.
+// unreached reports whether some real servers could get connections, but every one of them fails the test at the VIP.
 func unreached(members []member) bool {
 	mayAnswer := func(m member) bool { return m.canServe() && !m.failsAtVIP() }
 	if slices.ContainsFunc(members, mayAnswer) {
@@ -123,7 +124,8 @@ func unreached(members []member) bool {
 	return slices.ContainsFunc(members, member.canServe)
 }
 
-// unreachedSince returns when the last real server of a listener stopped answering at the virtual address.
+// unreachedSince returns when the last of a listener's real servers stopped answering at the VIP. It's only meaningful
+// while none of them answers.
 func (in *Inputs) unreachedSince(s *config.Service, listen netip.AddrPort) (since time.Time) {
 	for i := range s.Real {
 		id := in.Probes.ReachOf(s, i, listen)

@@ -17,23 +17,25 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Others lists the other directors of a [[vrrp]] block. Able lists the directors that can be master of the block, as
-// far as this node knows. Behind lists the directors in Able that do not yet run this node's new configuration.
+// Others describes the other nodes of one [[vrrp]] block, so that the effects of a reload can be predicted.
 type Others struct {
+	// Able lists the other nodes that can be master of the block, as far as this node knows. Behind lists those in Able
+	// that aren't running this node's new config yet.
 	Able, Behind []string
-	// WouldSplit lists the directors in Behind that would certainly be master at the same time as this node if the
-	// nodes ignored each other's adverts. If this node is master, these are the backups. Otherwise it is the master.
+	// WouldSplit lists the nodes in Behind that would certainly be master at the same time as this one if they ignored
+	// each other's adverts. If this node is master, those are the backups. Otherwise it's the master.
 	WouldSplit []string
 	Master     bool // this node is master
 	// Worse says, by node, what clients would lose if that node took over from the master.
 	Worse map[string]string
-	// HealthyMaster is true if the master reports its state, and no fault. Only then does a worse node wait.
+	// HealthyMaster is true if the master reports its state and has no fault. Only then does an entry in Worse keep a
+	// node from taking over.
 	HealthyMaster bool
 }
 
-// Losses lists what the clients of this node lose when it applies a new configuration, and the roles
-// that move. The map others is keyed by [[vrrp]] block name. The second result, first, lists the nodes that must apply
-// the configuration before this one, because no node would answer for an address otherwise.
+// Losses predicts the effects of reloading this node from the old config to next. lines describes, for the operator,
+// what clients would lose and which roles would move. first lists the nodes that must reload before this one, because
+// otherwise no node would answer for some VIP. others is keyed by [[vrrp]] block name.
 func Losses(old, next *config.Config, roles map[string]Role, others map[string]Others) (lines, first []string) {
 	addf := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	wanted := make(map[string]config.VRRP)
@@ -100,8 +102,8 @@ func hasAnycastAddress(c *config.Config, address netip.Addr) bool {
 	return false
 }
 
-// serviceLosses returns a line for each service, listener and real server that this node serves, and that the next
-// configuration lacks.
+// serviceLosses returns a warning for each service, listener and real server that this node is serving and that the
+// next config removes.
 func serviceLosses(old, next *config.Config, roles map[string]Role) (lines []string) {
 	addf := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	before, after := config.Different(old, next)
@@ -143,18 +145,19 @@ func serviceLosses(old, next *config.Config, roles map[string]Role) (lines []str
 	return lines
 }
 
-// AdvertMismatch is a [[vrrp]] block in which nodes with the old and the new configuration ignore each other's adverts.
+// AdvertMismatch is a [[vrrp]] block in which nodes with the old and the new config ignore each other's adverts.
 type AdvertMismatch struct {
 	Block string
-	// Steps describes how to change the HMAC mode without causing two masters. It is empty if the mode is not the only
-	// reason.
-	Steps    string
-	key      string // the configuration key that causes the mismatch
-	priority uint8  // this node's new priority; zero if it does not run the block
+	// Steps tells the operator how to change the hmac setting in stages without causing two masters. It's empty unless
+	// that setting is the only cause of the mismatch.
+	Steps string
+	// key is the name of the setting that causes the mismatch.
+	key string
+	// priority is this node's priority in the new config, or zero if it doesn't run the block.
+	priority uint8
 }
 
-// AdvertMismatches returns the blocks in which nodes with the old and the new configuration ignore each other's
-// adverts.
+// AdvertMismatches returns the blocks in which nodes with the old and the new config would ignore each other's adverts.
 func AdvertMismatches(old, next *config.Config) (all []AdvertMismatch) {
 	for _, now := range next.VRRP {
 		for _, was := range old.VRRP {
@@ -176,8 +179,8 @@ func AdvertMismatches(old, next *config.Config) (all []AdvertMismatch) {
 	return all
 }
 
-// Splits returns an error for each [[vrrp]] block that would have a second master at once if only this node applied a
-// new configuration.
+// Splits returns an error for each [[vrrp]] block that would immediately get a second master if only this node applied
+// the next config. A block is exempt if another node has already applied it, because the rest then have to follow.
 func Splits(old, next *config.Config, others map[string]Others) (wrong config.Diagnostics) {
 	for _, mismatch := range AdvertMismatches(old, next) {
 		o := others[mismatch.Block]
@@ -200,7 +203,8 @@ func Splits(old, next *config.Config, others map[string]Others) (wrong config.Di
 	return wrong
 }
 
-// hmacSteps returns AdvertMismatch.Steps.
+// hmacSteps tells the operator which hmac modes to go through, one reload at a time, so that the nodes keep accepting
+// each other's adverts. It returns "" unless the hmac setting is the only incompatibility between old and next.
 func hmacSteps(old, next config.VRRP) string {
 	withOldMode := next
 	withOldMode.HMAC = old.HMAC
@@ -222,8 +226,8 @@ func hmacSteps(old, next config.VRRP) string {
 	return "reload all nodes " + strings.Join(steps, ", then ")
 }
 
-// describeRoleChange describes how the role of a virtual router moves with a new configuration. It is empty if
-// the role stays. Trackers are not considered. The argument next is zero if the router is removed.
+// describeRoleChange describes how a reload would move a virtual router's master role, or returns "" if it stays put.
+// It ignores trackers. c is the new config, and next is zero if that removes the router.
 func describeRoleChange(c *config.Config, old, next config.VRRP, role Role, others Others) string {
 	node := c.Node
 	oldPreferred := Favourite(old.Priorities)
@@ -256,7 +260,7 @@ func describeRoleChange(c *config.Config, old, next config.VRRP, role Role, othe
 		gap := vrrp.MasterDownInterval(next.Priority, next.Interval).Round(time.Millisecond)
 		return fmt.Sprintf("no node holds its addresses for %v, until this node is master again", gap)
 	case mayPreempt && preferredRises:
-		// According to the file, this node already had the highest priority. But another node is master, for example
+		// According to the config, this node already had the highest priority. But another node is master, for example
 		// one that runs keepalived.
 		return "this node gets a higher priority and may take over"
 	case !hasNewPreferred:
@@ -269,7 +273,8 @@ func describeRoleChange(c *config.Config, old, next config.VRRP, role Role, othe
 	return ""
 }
 
-// decideFor returns what a node with a role and healthy trackers would do about a master of lower priority.
+// decideFor predicts what the named node would do about a master with a lower priority, assuming that its trackers are
+// healthy. role is that node's role, or zero if it's unknown.
 func decideFor(c *config.Config, v config.VRRP, node string, role Role, others Others) policy.Decision {
 	v.Priority = v.Priorities.For(node)
 	s := policy.Healthy(policy.SettingsOf(c, &v))
@@ -280,7 +285,8 @@ func decideFor(c *config.Config, v config.VRRP, node string, role Role, others O
 	return policy.Decide(s)
 }
 
-// describePreference describes what a node does once it has the highest priority. It is empty if nothing changes.
+// describePreference describes what a node will do once a reload gives it the highest priority, in a sentence that
+// starts with subject. It returns "" if there's nothing to warn about.
 func describePreference(subject string, d policy.Decision) string {
 	switch {
 	case d.Replaces():
@@ -291,12 +297,11 @@ func describePreference(subject string, d policy.Decision) string {
 	return ""
 }
 
-// sameAdverts reports whether directors with these two configurations of a virtual router accept
-// each other's adverts.
+// sameAdverts reports whether nodes with these two configs for a virtual router accept each other's adverts.
 func sameAdverts(a, b config.VRRP) bool { return differentAdverts(a, b) == "" }
 
-// differentAdverts compares two configurations of a virtual router, and returns the key that makes their directors
-// ignore each other's adverts. The result is empty if the directors accept each other's adverts.
+// differentAdverts compares two configs for a virtual router, and returns the name of a setting that makes their nodes
+// ignore each other's adverts. It returns "" if they accept them.
 func differentAdverts(a, b config.VRRP) string {
 	aMulticasts := len(a.Peers) == 0
 	bMulticasts := len(b.Peers) == 0
@@ -317,7 +322,7 @@ func differentAdverts(a, b config.VRRP) string {
 	return ""
 }
 
-// acceptsFrom reports whether a director with one HMAC mode accepts the adverts of a director with another mode.
+// acceptsFrom reports whether a node whose hmac setting is receiver accepts adverts from one whose setting is sender.
 func acceptsFrom(receiver, sender string) bool {
 	signed := sender == string(vrrp.HMACPermissive) || sender == string(vrrp.HMACEnforce)
 	if signed {
@@ -344,7 +349,7 @@ func Favourite(p config.Priorities) string {
 	return best
 }
 
-// SameRouters reports whether two configurations are the same for the speaker, so that it needs no update.
+// SameRouters reports whether two configs agree in everything that the speaker uses, so that it needs no update.
 func SameRouters(a, b *config.Config) bool {
 	return a.LeftOut == b.LeftOut &&
 		maps.Equal(a.Secrets, b.Secrets) &&
@@ -352,12 +357,12 @@ func SameRouters(a, b *config.Config) bool {
 		reflect.DeepEqual(a.SyncGroups, b.SyncGroups)
 }
 
-// RemovedUnits returns the units of a block that no block of this node has in the next configuration.
+// RemovedUnits returns those of a block's systemd units that none of this node's blocks lists in the next config.
 func RemovedUnits(old config.VRRP, next *config.Config) []string {
 	return slicesx.Filter(old.Units, func(unit string) bool { return !hasUnit(next, unit) })
 }
 
-// hasUnit reports whether a block of this node has a unit.
+// hasUnit reports whether any [[vrrp]] block that this node runs lists the given systemd unit.
 func hasUnit(c *config.Config, unit string) bool {
 	return slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool {
 		return v.RunsHere() && slices.Contains(v.Units, unit)

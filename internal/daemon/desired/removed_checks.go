@@ -11,24 +11,25 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// RemovedChecks holds the checks that a server had when it was removed. The checks of the new configuration might not
-// suit it. The zero value means that the server is not checked.
+// RemovedChecks holds the health checks that a real server had when a reload removed it. They keep running while it
+// drains, because the new config's checks might not suit it. The zero value means that it isn't checked.
 type RemovedChecks struct {
-	// Targets have no IDs, and placeholders for the secrets from files.
-	Targets     []healthcheck.Target `json:"targets"`
-	HealthyWhen string               `json:"healthy_when"`
-	// OnlyIfSilent is true if a failure ends the drain only if the machine does not answer at all.
+	// Targets lists the checks, without IDs, and with placeholders instead of secrets that come from files.
+	Targets []healthcheck.Target `json:"targets"`
+	// HealthyWhen is the service's healthy_when setting, which says how to combine the checks.
+	HealthyWhen string `json:"healthy_when"`
+	// OnlyIfSilent is true if a failed check only ends the drain when the server's machine doesn't respond at all.
 	OnlyIfSilent bool `json:"only_if_silent,omitempty"`
-	// Paths lists the services of the checks through the virtual address.
+	// Paths lists the firewall-mark services that checks through the VIP need in order to reach the server.
 	Paths []ipvsctl.Service `json:"paths,omitempty"`
-	// Secret is true if the targets have placeholders. The secrets are never saved, so the next director process cannot
-	// continue such checks.
+	// Secret is true if Targets contains placeholders for secrets. Secrets are never saved, so the next director
+	// process can't continue such checks.
 	Secret  bool `json:"secret,omitempty"`
 	secrets secret.Values
 }
 
-// checksOfRemoved returns the checks of a server of s that the next configuration removes. A sorry server has none, and
-// neither has a server whose connections outlive every failure.
+// checksOfRemoved returns the checks to keep running for a real server of s that the next config removes. A sorry
+// server gets none. Neither does a server with on_failure = "quiesce", because no failure would cut its connections.
 func (p *Probes) checksOfRemoved(
 	s config.Service, listen netip.AddrPort, key ipvsctl.DestKey, old, next *config.Config,
 ) RemovedChecks {
@@ -56,14 +57,14 @@ func (p *Probes) checksOfRemoved(
 	if len(c.Targets) == 0 {
 		return RemovedChecks{}
 	}
-	// Without their kernel parameters, checks through the virtual address would fail on a healthy server.
+	// If the reload changes the sysctls that checks through the VIP rely on, they could fail on a healthy server.
 	if len(c.Paths) > 0 && !slices.Equal(pathSysctls(old), pathSysctls(next)) {
 		return RemovedChecks{}
 	}
 	return c
 }
 
-// addRemoved adds the targets of a removed server.
+// addRemoved adds the checks of a removed real server that's still draining, along with their IPVS paths.
 func (p *Probes) addRemoved(r RemovedDest, nameUses map[string]int) {
 	if r.Checks.Secret && r.Checks.secrets == nil {
 		return // the secrets were lost with the previous director process
@@ -83,7 +84,7 @@ func (p *Probes) addRemoved(r RemovedDest, nameUses map[string]int) {
 	}
 }
 
-// failed reports whether the checks of a removed server end its drain.
+// failed reports whether a removed real server has failed its checks, so that its drain should end early.
 func (p *Probes) failed(c RemovedChecks, health map[string]healthcheck.Verdict) bool {
 	if len(c.Targets) == 0 {
 		return false

@@ -9,8 +9,9 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// AdoptPool marks a real server as up if it is in the kernel's table and has no verdict yet. Otherwise a restart or a
-// reload would remove it from its pool. A failed server that is only there to drain stays without a verdict.
+// AdoptPool adds an "up" verdict to health for each real server that's in the kernel's table but has no verdict yet.
+// Otherwise a restart or reload would drop it from its pool until it's checked. Servers listed in failed are skipped,
+// because they're only in the table to drain.
 func (p *Probes) AdoptPool(
 	services []config.Service,
 	live ipvsctl.LiveTable,
@@ -42,8 +43,9 @@ func (p *Probes) AdoptPool(
 	}
 }
 
-// ResumeSlowStarts continues the slow starts of a previous director process. It finds the real servers that have less
-// than their full weight in the kernel. The result maps their targets to the time when they came up.
+// ResumeSlowStarts lets a new director process continue its predecessor's slow starts. It finds the real servers that
+// are below their full weight in the kernel, and estimates from that when they came up. The result is meant for
+// Inputs.UpSince.
 func (in Inputs) ResumeSlowStarts(live ipvsctl.LiveTable) map[string]time.Time {
 	upSince := make(map[string]time.Time)
 	for listen, s := range config.Listeners(in.Config.Services) {

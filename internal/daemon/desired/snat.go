@@ -8,8 +8,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// SNATRules returns the rules for source NAT that a director has in every role, so that a takeover does not wait
-// for nftables. They only affect connections that IPVS forwards.
+// SNATRules returns the source NAT rules for all services. Backups install them too, so that a takeover doesn't have to
+// wait for nftables. They only affect connections that IPVS forwards.
 func SNATRules(cfg *config.Config) (all []snat.Rule) {
 	for listen, s := range config.Listeners(cfg.Services) {
 		all = append(all, snatRules(s, listen)...)
@@ -17,7 +17,7 @@ func SNATRules(cfg *config.Config) (all []snat.Rule) {
 	return all
 }
 
-// snatRules returns the rules that replace the source of the connections to one listener.
+// snatRules returns the source NAT rules for one listener, or nil if the service doesn't use source NAT.
 func snatRules(s *config.Service, listen netip.AddrPort) (rules []snat.Rule) {
 	if !s.SNAT() {
 		return nil

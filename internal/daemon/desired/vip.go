@@ -10,13 +10,14 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// HeldAddresses returns all addresses that move with a virtual router, the advertised ones first.
+// HeldAddresses returns all VIPs that move with a virtual router, each with its interface. The advertised ones come
+// first.
 func HeldAddresses(v config.VRRP) []netif.Address {
 	return slicesx.Map(v.Placed(), func(e config.ExtraAddress) netif.Address { return HeldAddress(v, e) })
 }
 
-// HeldAddress returns where the host puts an address of a virtual router. The interface with the virtual MAC address
-// stands in for the router's own interface, but only for addresses of its own family.
+// HeldAddress returns a VIP together with the interface that it goes on. If the router has a virtual MAC address, that
+// interface replaces the router's own, but only for VIPs of the same IP family.
 func HeldAddress(v config.VRRP, e config.ExtraAddress) netif.Address {
 	ifname := cmp.Or(e.Interface, v.Interface)
 	link, hasLink := VirtualLink(v)
@@ -26,7 +27,7 @@ func HeldAddress(v config.VRRP, e config.ExtraAddress) netif.Address {
 	return netif.Address{Interface: ifname, Prefix: e.Prefix}
 }
 
-// attributes returns the attributes of a router's addresses, for those that have any.
+// attributes returns the label, scope and similar options of a router's VIPs. It omits VIPs that have none.
 func attributes(v config.VRRP) map[netif.Address]netif.Attributes {
 	all := make(map[netif.Address]netif.Attributes)
 	for _, e := range slices.Concat(v.Attributes, v.Also) {
@@ -66,8 +67,8 @@ func Routing(v config.VRRP) netif.Routing {
 	}
 }
 
-// VirtualLink returns the interface with the MAC address of a virtual router, and false if the router
-// has none. The router must come from Config.Routers.
+// VirtualLink returns the interface that carries a router's virtual MAC address, or false if it has none. v must come
+// from Config.Routers.
 func VirtualLink(v config.VRRP) (netif.VirtualLink, bool) {
 	if !v.VMAC || len(v.Addresses) == 0 {
 		return netif.VirtualLink{}, false
@@ -76,9 +77,8 @@ func VirtualLink(v config.VRRP) (netif.VirtualLink, bool) {
 	return netif.NewVirtualLink(v.Interface, v.RouterID, ipv6), true
 }
 
-// addLink adds the interface with the MAC address of a virtual router. It is up while the router holds
-// its addresses. After a reload, a removed router that still hands over may share the interface with the router that
-// replaces it.
+// addLink adds the interface that carries a router's virtual MAC address, if it has one. The interface is up while this
+// node holds the VIPs. After a reload, a removed router that's still handing over may share it with its replacement.
 func (d *State) addLink(v config.VRRP, role Role) {
 	link, hasLink := VirtualLink(v)
 	stopped := role.Reason == vrrp.ReasonShutdown && !role.Holds()
@@ -97,7 +97,7 @@ func (d *State) addLink(v config.VRRP, role Role) {
 	}
 }
 
-// virtualSysctls returns the kernel parameters for the parent interfaces of virtual links.
+// virtualSysctls returns the kernel parameters for the parents of the interfaces that carry IPv4 virtual MAC addresses.
 func virtualSysctls(cfg *config.Config) []netif.Sysctl {
 	var out []netif.Sysctl
 	for _, v := range cfg.Routers() {

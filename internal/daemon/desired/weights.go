@@ -5,17 +5,17 @@ import (
 )
 
 const (
-	// shBuckets is the size of the table of the scheduler sh. The kernel fills it in rounds, in which each server gets
-	// as many buckets as its weight, and at least one. The last round is incomplete, so the last servers lose
-	// buckets.
+	// shBuckets is the size of the sh scheduler's hash table. The kernel fills it in rounds, each of which gives every
+	// server as many buckets as its weight, and at least one. The last round is cut short, so the last servers get less
+	// than their share.
 	shBuckets = 256
-	// shRounds is the number of rounds that makes this loss negligible. With at least so many rounds, the weights stay
-	// as they are, because new weights would send some clients to different servers.
+	// shRounds is how many rounds of filling sh's table make the incomplete last round negligible. Weights that allow
+	// this many are left alone, because changing them would send some clients to different servers.
 	shRounds = 8
 )
 
-// fitWeights replaces the weights of a service with the scheduler sh by weights that give each server its share of the
-// table.
+// fitWeights rescales the weights of a service that uses the sh scheduler, so that each real server gets its fair share
+// of the scheduler's hash table.
 func fitWeights(s *ipvsctl.Service) {
 	if s.Scheduler != "sh" || fits(s.Dests) {
 		return
@@ -40,7 +40,8 @@ func gcd(a, b uint32) uint32 {
 	return a
 }
 
-// fits reports whether the table of sh has enough rounds with these weights, or no weights would give it more.
+// fits reports whether the weights can stay as they are under the sh scheduler: either they fill its table in at least
+// shRounds rounds, or they can't get any smaller.
 func fits(dests []ipvsctl.Dest) bool {
 	bucketsPerRound := 0
 	for _, d := range dests {
@@ -51,7 +52,8 @@ func fits(dests []ipvsctl.Dest) bool {
 	return enoughRounds || oneBucketEach
 }
 
-// bucketClaim is the claim of a server to the next free bucket. Its strength is its weight divided by its divisor.
+// bucketClaim is a real server's claim to the next free bucket in sh's hash table. The claim's strength is the server's
+// weight divided by the result of divisor.
 type bucketClaim struct {
 	dest    *ipvsctl.Dest
 	buckets uint32 // how many buckets the server has so far
@@ -70,9 +72,9 @@ func (c *bucketClaim) strongerThan(other *bucketClaim) bool {
 	return strength > otherStrength
 }
 
-// apportion replaces the weights by numbers of buckets that fill the table in one round. Each server starts with one
-// bucket, and each further one goes to the server that is furthest below its share (the method of Sainte-Laguë). The
-// order of the servers has no effect, so all directors get the same result.
+// apportion replaces the weights with bucket counts that fill sh's hash table in exactly one round. Each server starts
+// with one bucket, and each further bucket goes to the server that's furthest below its share (the Sainte-Laguë
+// method). The order of the servers doesn't matter, so all nodes get the same result.
 func apportion(dests []ipvsctl.Dest) {
 	var claims []bucketClaim
 	for i := range dests {
