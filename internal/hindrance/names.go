@@ -8,7 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
-// maxName is the length in bytes after which a name is cut.
+// maxName is the length in bytes to which longer names are truncated.
 const maxName = 150
 
 // Names is an immutable list of printable names. Unlike a slice, it can be compared with ==, and so can the states and
@@ -17,7 +17,8 @@ type Names struct {
 	lines string // the names, separated by newlines
 }
 
-// NamesOf returns a list of the names that are not empty.
+// NamesOf returns a list of the given names. It makes each one printable, truncates it to maxName, and drops empty
+// ones.
 func NamesOf(names ...string) Names {
 	var lines []string
 	for _, name := range names {
@@ -28,7 +29,7 @@ func NamesOf(names ...string) Names {
 	return Names{strings.Join(lines, "\n")}
 }
 
-// All returns the names.
+// All returns the names as a new slice, or nil if there are none.
 func (n Names) All() []string {
 	if n.lines == "" {
 		return nil
@@ -36,7 +37,7 @@ func (n Names) All() []string {
 	return strings.Split(n.lines, "\n")
 }
 
-// First returns the first name, or an empty string.
+// First returns the first name, or "" if the list is empty.
 func (n Names) First() string {
 	first, _, _ := strings.Cut(n.lines, "\n")
 	return first
@@ -48,7 +49,7 @@ func (n Names) Has(name string) bool {
 	return slices.Contains(n.All(), asStored)
 }
 
-// Within returns as many of the first names as fit into a number of bytes, but at least one.
+// Within drops names from the end until the list fits into the given number of bytes. It always keeps the first name.
 func (n Names) Within(bytes int) Names {
 	for len(n.lines) > bytes {
 		last := strings.LastIndexByte(n.lines, '\n')
