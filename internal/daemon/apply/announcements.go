@@ -10,14 +10,15 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
-// announcements announces addresses, and remembers when this node became master for each address.
+// announcements tells the host which VIPs to announce with gratuitous ARP or neighbor advertisements. It remembers when
+// this node became master for each VIP, so that it can start over if the node becomes master again.
 type announcements struct {
 	host Host
-	// epochs maps each announced address to the start of its mastership. It is nil before the first call of set.
+	// epochs maps each announced VIP to the time when this node became its master. It's nil until set is first called.
 	epochs map[arp.Target]time.Time
 }
 
-// stopUnwanted stops the announcements that are no longer desired. It starts none.
+// stopUnwanted stops announcing the VIPs that d no longer lists. It doesn't start any new announcements.
 func (a *announcements) stopUnwanted(d desired.State) {
 	kept := a.continuing(d)
 	first := a.epochs == nil
@@ -27,7 +28,7 @@ func (a *announcements) stopUnwanted(d desired.State) {
 	}
 }
 
-// continuing returns the desired announcements that have started already.
+// continuing returns the announcements in d that have already started.
 func (a *announcements) continuing(d desired.State) map[arp.Target]arp.Schedule {
 	kept := make(map[arp.Target]arp.Schedule, len(d.Announce))
 	for target := range a.epochs {
@@ -38,7 +39,8 @@ func (a *announcements) continuing(d desired.State) map[arp.Target]arp.Schedule 
 	return kept
 }
 
-// add announces newly added addresses before they are read back, because clients are waiting.
+// add starts announcing VIPs that were just added to the host. Clients are waiting, so it doesn't wait until the VIPs
+// have been read back from the kernel.
 func (a *announcements) add(d desired.State, added []netif.Address) {
 	announced := a.continuing(d)
 	for _, address := range added {
@@ -48,10 +50,11 @@ func (a *announcements) add(d desired.State, added []netif.Address) {
 		}
 	}
 	a.host.Announce(announced, false /* again */)
-	runtime.Gosched() // as in Applier.Set
+	runtime.Gosched() // let the announcer run right away; see Applier.Set
 }
 
-// set announces the addresses that the host has. If this node has become master again, the announcements start over.
+// set announces the VIPs that d lists, except those that out says may be missing from the host. If this node has become
+// master of a VIP anew since the last call, all announcements start over.
 func (a *announcements) set(d desired.State, out *Outcome) {
 	announced := d.Announce
 	epochs := d.Epochs

@@ -1,10 +1,23 @@
-// Package apply brings a host to its desired state and keeps it there: virtual interfaces,
-// addresses, routes, the IPVS table, firewall marks, source NAT, kernel parameters and announcements. After a
-// crash of the node it removes what the node left behind.
+// Package apply makes the host's kernel match the state that the director process has computed, and keeps it that way.
+// That covers the VIPs and their announcements, interfaces with virtual MAC addresses, routes, the IPVS table, nftables
+// rules and kernel parameters. It also cleans up the host after a crash; see [Cleanup].
 //
-// All changes are made by one goroutine, so a slow kernel delays nothing else. One run of these changes is called an
-// application. A sweep is an application that compares everything with the kernel, even what has not changed. A
-// large IPVS table is swept in slices between the applications, so that a takeover does not wait for it.
+// The director's loop describes the whole desired state as a [Work] and passes it to [Applier.Set], which never blocks.
+// One goroutine, [Applier.Run], makes the changes, so a slow kernel delays nothing else. It reports the result as an
+// [Outcome]. The Applier reaches the kernel only through the [Host] interface, which [Kernel] implements for real and
+// package applytest implements in memory. To see the order of the steps, start at Applier.apply.
+//
+// # Terms
+//
+//   - An application is one pass in which the Applier brings the host to the latest Work. To keep takeovers fast, it
+//     skips the expensive comparisons for things whose desired state hasn't changed.
+//   - A sweep is a periodic application that compares those things with the kernel as well, to repair changes that no
+//     event reports. A large IPVS table is swept a few services (a slice) at a time between applications, so that a
+//     takeover doesn't have to wait for the whole table.
+//   - The fingerprint is a cheap checksum of the kernel's IPVS table. It reveals between sweeps that another program
+//     has changed the table, which is called drift.
+//   - A conflict is the removal of one of haldir's VIPs, routes or routing rules by another program.
+//   - "Our" objects are those that haldir manages, as opposed to the operator's or another program's.
 package apply
 
 import (
@@ -26,71 +39,73 @@ import (
 )
 
 const (
-	// Timeout is how long an application may go on without progress. A kernel that hangs must not block the Applier
-	// forever, but a large table may take longer than this.
+	// Timeout is how long the Applier may work with the kernel without making any progress before it cancels that work.
+	// It doesn't limit the total time, because loading a large IPVS table can take longer.
 	Timeout = 30 * time.Second
-	// retryAfter is the pause after a failed application.
+	// retryAfter is how long the Applier waits before it retries changes that have failed.
 	retryAfter = time.Second
 	// SweepEvery is how often the whole host is compared with its desired state, to repair
 	// changes that no event reports.
 	SweepEvery = 10 * time.Second
-	// udevTime is how long the parameters of a new link are compared every second. At some time after its creation,
-	// udev applies those of the system, such as a strict rp_filter.
+	// udevTime is how long after creating an interface the Applier keeps rechecking it every second. That's needed
+	// because udev applies the system's kernel parameters, such as a strict rp_filter, a little after an interface
+	// appears.
 	udevTime = 5 * time.Second
-	// maxOpsLogged limits how many changes of the IPVS table one application logs. A takeover
-	// of many services has no time for more.
+	// maxOpsLogged limits how many IPVS operations are logged each time the desired state is applied, because a
+	// takeover with many services has no time to log them all.
 	maxOpsLogged = 100
 )
 
-// Applier applies the desired state to a host in one goroutine, Run. Only the latest work counts, and it
-// describes the whole host, so skipping earlier work loses nothing. The Applier changes only haldir's own objects,
-// and never flushes. An object that fails does not stop the others.
+// Applier keeps a host in its desired state. It makes the changes in one goroutine, Run. Each Work describes the whole
+// host, so if several arrive while the Applier is busy, it can safely skip to the latest. It changes only haldir's own
+// objects and never flushes a table. If one object fails, the others are still applied.
 type Applier struct {
 	host   Host
 	runDir string
 	log    *slog.Logger
 	record func(journal.Event) // adds an event to the journal
 
-	wake         chan struct{}                  // starts an application
-	rulesChanged chan struct{}                  // nftables has changed
-	staleSysctls atomic.Bool                    // the kernel parameters have to be compared
-	staleSync    atomic.Bool                    // the synchronisation daemons have to be restarted
-	busy         atomic.Pointer[progress.Watch] // of the current work with the kernel; nil if there is none
+	wake         chan struct{}                  // tells Run to apply the latest work
+	rulesChanged chan struct{}                  // tells Run that something in nftables has changed
+	staleSysctls atomic.Bool                    // the kernel parameters may have changed and need checking
+	staleSync    atomic.Bool                    // the IPVS sync daemons have to be restarted
+	busy         atomic.Pointer[progress.Watch] // tracks the kernel work in progress; nil while idle
 
 	mu      sync.Mutex                    // guards the fields of this block
 	work    Work                          // the latest desired state
 	applied Outcome                       // the latest outcome; only Run writes it, so Run reads it without mu
-	changed chan struct{}                 // closed and replaced with each outcome
-	trouble chan struct{}                 // gets a value when the failures change
-	owned   func(ipvsctl.ServiceKey) bool // reports whether a service is ours; nil until there have been services
+	changed chan struct{}                 // closed and replaced after each outcome, to wake Wait
+	trouble chan struct{}                 // signaled when the failures change; see Troubles
+	owned   func(ipvsctl.ServiceKey) bool // reports whether an IPVS service is ours; see Owned
 
 	// Run owns all fields from here on.
 
-	last  Work      // the work of the last application that was not interrupted
-	swept time.Time // when the last sweep began
-	// routingDue is when the routes have to be read again if nothing wakes the Applier before.
+	last  Work      // the most recently applied work, whether or not that succeeded
+	swept time.Time // when the last periodic comparison of the whole host (a sweep) began
+	// routingDue is the earliest time at which a sweep reads the routes again. Set and Kick clear it.
 	routingDue time.Time
-	linksAdded time.Time // when the desired state last got a further link
+	linksAdded time.Time // when the number of desired virtual interfaces last grew; see udevTime
 
-	// mayExist records which kinds of our objects might exist on the host. The Applier does not
-	// read the other kinds, because the kernel may lack support for them.
+	// mayExist records which kinds of haldir's objects might exist on the host. If a kind is neither desired nor marked
+	// here, the Applier doesn't even read it, because the kernel may not support it.
 	mayExist struct{ links, routes, marks, snat, notrack bool }
 
 	announcements announcements
-	conflicts     conflicts[netif.Address]
+	conflicts     conflicts[netif.Address] // the VIPs that another program has recently removed
 	table         tableState
 	linger        lingerState
-	// routeConflicts identifies routes and rules by their text in netif.RoutingResult.
+	// routeConflicts tracks the routes and routing rules that another program has recently removed. They're identified
+	// by their text in netif.RoutingResult.
 	routeConflicts conflicts[string]
-	schedulers     map[string]bool // the schedulers that the kernel supports, as far as is known
+	schedulers     map[string]bool // the IPVS schedulers that aren't worth checking for again
 	services       *serviceRecord
-	syncs          []ipvsctl.SyncDaemon            // our sync daemons, as the file at syncsPath records them
-	watches        struct{ rules, conntrack bool } // which goroutines the method watch has started
+	syncs          []ipvsctl.SyncDaemon            // our IPVS sync daemons, as saved in the file at syncsPath
+	watches        struct{ rules, conntrack bool } // which watcher goroutines Applier.watch has started
 }
 
-// New returns an Applier that starts with the records that a previous process left in the run directory. For each
-// unreadable record, New calls the function damaged with a description of the consequence. The function record adds an
-// event to the journal and must not block.
+// New returns an Applier for host. It reads the state files in runDir to learn which IPVS services, sync daemons and
+// timeouts a previous director process set up. If a file is unreadable, New calls damaged with a description of the
+// consequence and carries on. The Applier calls record to add an event to the journal, so record must not block.
 func New(
 	host Host,
 	runDir string,
@@ -122,6 +137,7 @@ func New(
 		syncs:         syncs,
 		rulesChanged:  make(chan struct{}, 1),
 	}
+	// A previous process may have left interfaces and routes behind.
 	a.mayExist.links = true
 	a.mayExist.routes = true
 	a.schedulers = make(map[string]bool)
@@ -132,13 +148,13 @@ func New(
 	return a
 }
 
-// isInKernel reports whether a module is loaded or built in.
+// isInKernel reports whether a kernel module is loaded or built in.
 func isInKernel(host Host, module string) bool {
 	state, _ := host.Module(module)
 	return state == netif.ModuleLoaded || state == netif.ModuleBuiltIn
 }
 
-// Set replaces the desired state. It never blocks.
+// Set replaces the desired state and wakes Run to apply it. It never blocks.
 func (a *Applier) Set(w Work) {
 	a.mu.Lock()
 	a.work = w
@@ -147,33 +163,38 @@ func (a *Applier) Set(w Work) {
 	runtime.Gosched() // run the Applier now, not when another thread has woken up: clients may be waiting
 }
 
-// Kick starts a comparison with the kernel.
+// Kick makes Run apply the current desired state again, for example after an address or a route has disappeared from
+// the host. It never blocks.
 func (a *Applier) Kick() { syncx.Wake(a.wake) }
 
-// LinkCameUp starts a comparison that includes the kernel parameters of the new interface.
+// LinkCameUp tells the Applier that an interface has come up. Like Kick, it applies the desired state again, but it
+// also rechecks the kernel parameters, since a recreated interface starts with the defaults.
 func (a *Applier) LinkCameUp() {
 	a.staleSysctls.Store(true)
 	a.Kick()
 }
 
-// Restore restores the original settings of the host. Run must have ended.
+// Restore puts the kernel parameters and IPVS timeouts back to their original values when haldir stops. It also deletes
+// the CleanupPlan and the list of haldir's IPVS services from the run directory. Call it only after Run has returned.
 func (a *Applier) Restore(ctx context.Context) error {
 	restoreErr := restoreHost(ctx, a.runDir, a.host)
 	recordErr := a.services.remove()
 	return errors.Join(restoreErr, recordErr)
 }
 
-// Outcome returns the latest outcome.
+// Outcome returns the result of the latest attempt to apply the desired state.
 func (a *Applier) Outcome() Outcome {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.applied
 }
 
-// Troubles returns a channel that receives a value after failures have begun, changed or ended.
+// Troubles returns a channel that receives a value whenever the errors or the missing schedulers in the Outcome change,
+// including when they go away.
 func (a *Applier) Troubles() <-chan struct{} { return a.trouble }
 
-// Wait blocks until the work of this generation, or a later one, has been applied.
+// Wait blocks until the Work with this generation, or a later one, has been applied, and returns the outcome. It
+// returns an error only if ctx is done first. Failures on the host are in the Outcome.
 func (a *Applier) Wait(ctx context.Context, generation uint64) (Outcome, error) {
 	for {
 		a.mu.Lock()
@@ -191,7 +212,8 @@ func (a *Applier) Wait(ctx context.Context, generation uint64) (Outcome, error) 
 	}
 }
 
-// BusyFor returns how long the current application has been running, and for how long it has made no progress.
+// BusyFor returns how long the Applier's current work with the kernel has been running (busy), and how long it has gone
+// without progress (still). Both are zero while the Applier is idle.
 func (a *Applier) BusyFor(now time.Time) (busy, still time.Duration) {
 	if watch := a.busy.Load(); watch != nil {
 		return watch.Age(now), watch.Still(now)
@@ -199,24 +221,25 @@ func (a *Applier) BusyFor(now time.Time) (busy, still time.Duration) {
 	return 0, 0
 }
 
-// Run applies the latest work until ctx ends.
+// Run applies each new Work, retries failures and repairs changes made by other programs, until ctx is done.
 func (a *Applier) Run(ctx context.Context) error {
 	timer := time.NewTimer(SweepEvery)
 	driftTimer := time.NewTimer(DriftEvery)
 	fingerprints := make(chan fingerprint, 1)
 	defer timer.Stop()
 	defer driftTimer.Stop()
-	watching := true // driftTimer runs, or a fingerprint is being read
+	watching := true // driftTimer is running, or a fingerprint is being read
 	for ctx.Err() == nil {
 		rulesChanged := a.rulesChanged
 		if a.linger.relayChange != nil {
-			rulesChanged = nil // repairs wait until the late call has returned, or they would get stuck behind it
+			// A takeover has left a slow SetRelays call running. Put off repairs, or they'd get stuck behind it.
+			rulesChanged = nil
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-a.wake:
-			a.routingDue = time.Time{}
+			a.routingDue = time.Time{} // the cause may be a deleted route, so read the routes this time
 		case <-timer.C: // a sweep or a retry is due
 		case <-a.table.sweep.due(): // select is fair, so neither the sweep nor new work can starve the other
 			if differs := a.sweepSlice(ctx); !differs {
@@ -252,7 +275,8 @@ func (a *Applier) Run(ctx context.Context) error {
 	return nil
 }
 
-// applyLatest applies the latest work once. It returns how long to wait before the next time.
+// applyLatest applies the latest Work once and publishes the outcome. It returns how long Run should wait before the
+// next retry or sweep.
 func (a *Applier) applyLatest(ctx context.Context) time.Duration {
 	a.mu.Lock()
 	w := a.work
@@ -261,7 +285,7 @@ func (a *Applier) applyLatest(ctx context.Context) time.Duration {
 		return SweepEvery // change nothing before the first Set
 	}
 	now := time.Now()
-	// While another program keeps removing our objects, only new work is applied without a pause.
+	// If another program keeps removing our VIPs or routes, slow down the repairs. New work is never delayed.
 	pause := max(a.conflicts.pause(now), a.routeConflicts.pause(now))
 	newWork := w.Generation != a.last.Generation
 	if pause > 0 && !newWork {
@@ -283,6 +307,7 @@ func (a *Applier) applyLatest(ctx context.Context) time.Duration {
 	a.last = w
 	a.publish(outcome)
 	a.watch(ctx)
+	// Retry soon, unless the only failures are features that the kernel lacks.
 	if !outcome.ok() && !outcome.unsupported() {
 		return retryAfter
 	}
@@ -293,22 +318,27 @@ func (a *Applier) applyLatest(ctx context.Context) time.Duration {
 	return max(0, time.Until(nextSweep))
 }
 
-// sweepEvery is the time between two sweeps. It grows if the IPVS table is slow to read.
+// sweepEvery returns the time between two full comparisons of the host with its desired state. That's SweepEvery, or
+// longer if the IPVS table is slow to read.
 func (a *Applier) sweepEvery() time.Duration {
 	affordablePause := costShare * a.table.readTook
 	return max(SweepEvery, affordablePause)
 }
 
-// apply makes the changes in the order that a takeover needs. It stops announcing lost addresses and removes them, sets
-// the IPVS table and nftables, adds new addresses and routes, brings links up, and announces the addresses. Links with
-// a virtual MAC address that are no longer desired go down first. The rules of a linger are added before all this, and
-// removed after it.
+// apply brings the host to the state that w describes, in the order that a takeover needs:
 //
-// An address without its IPVS service would make the kernel reset the connections of clients. The kernel would reject
-// the clients' packets, and would forward the replies of NAT real servers untranslated.
+//   - Stop announcing the VIPs that this node has lost, and take down virtual MAC interfaces that aren't wanted.
+//   - Add the rules for a linger, which must exist before a VIP comes or goes.
+//   - Remove the lost VIPs.
+//   - Set the IPVS table and the nftables rules.
+//   - Add new VIPs and routes, bring the virtual MAC interfaces up, and announce the VIPs.
+//   - Remove linger rules that are no longer needed, and set the sync daemons, kernel parameters and timeouts.
 //
-// Without a sweep, the IPVS table, kernel parameters and timeouts are compared with the host only where
-// the desired state has changed or another program may have interfered.
+// The order avoids having a VIP on the host without its IPVS services. The kernel would then reject the clients'
+// packets, resetting their connections, and would forward replies from NAT real servers untranslated.
+//
+// Unless sweep is true, the IPVS table, kernel parameters and timeouts are compared with the host only where the
+// desired state has changed or another program may have interfered.
 func (a *Applier) apply(ctx context.Context, w Work, sweep bool) Outcome {
 	out := Outcome{Generation: w.Generation}
 	a.announcements.stopUnwanted(w.State)
@@ -337,13 +367,14 @@ func (a *Applier) apply(ctx context.Context, w Work, sweep bool) Outcome {
 	return out
 }
 
-// publish makes an outcome the latest one, and logs what was changed.
+// publish makes outcome available to Outcome and Wait, logs what was changed on the host, and signals Troubles if the
+// failures are different from last time.
 func (a *Applier) publish(outcome Outcome) {
 	before := a.applied
 	ops := outcome.Table.Ops
 	links := outcome.Links.Changed
 	routing := outcome.Routing
-	// These may be large, and nothing needs them after they were logged.
+	// These lists may be large, and they're only needed for the log, so don't keep them.
 	outcome.Table.Ops = nil
 	outcome.Table.Live = nil
 	outcome.Links.Changed = nil
@@ -376,7 +407,7 @@ func (a *Applier) publish(outcome Outcome) {
 	}
 }
 
-// logOps logs the first changes of the IPVS table that have succeeded. It modifies the list ops.
+// logOps logs the IPVS operations that succeeded, up to maxOpsLogged of them. It overwrites the elements of ops.
 func (a *Applier) logOps(ops []ipvsctl.Op, failures []ipvsctl.OpError) {
 	if len(failures) > 0 { // logFailures logs these
 		failed := make(map[string]bool)
@@ -394,8 +425,8 @@ func (a *Applier) logOps(ops []ipvsctl.Op, failures []ipvsctl.OpError) {
 	}
 }
 
-// logFailures logs the failures of an application unless the previous application had the same failures. It reports
-// whether the failures have changed.
+// logFailures logs the error from applying the desired state, or the recovery if current is nil. It stays quiet if
+// current is the same as the previous attempt's error, and reports whether the two differ.
 func (a *Applier) logFailures(previous, current error) (changed bool) {
 	switch {
 	case current == nil && previous == nil:

@@ -19,19 +19,20 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// CleanupPlan lists the virtual routers to resign for if all processes of this node die, and the systemd units to stop.
-// It is stored as a file in the run directory.
+// CleanupPlan tells Cleanup which virtual routers to resign for and which systemd units to stop if all of this node's
+// processes die. The director process keeps it in a file in the run directory.
 type CleanupPlan struct {
 	Routers []vrrp.RouterConfig `json:"routers"`
 	Units   []string            `json:"units,omitempty"`
 }
 
-// UnitsTimeout limits how long Cleanup keeps the addresses of a crashed node while its units stop.
+// UnitsTimeout limits how long a crashed node's VIPs stay on the host while its systemd units are being stopped.
 const UnitsTimeout = 30 * time.Second
 
 func planPath(runDir string) string { return filepath.Join(runDir, "will.json") }
 
-// SavePlan writes the CleanupPlan.
+// SavePlan writes the CleanupPlan to the run directory, without any HMAC keys. It removes the keys from the caller's
+// routers too.
 func SavePlan(runDir string, routers []vrrp.RouterConfig, units []string) error {
 	for i := range routers {
 		if routers[i].HMAC != nil {
@@ -41,10 +42,12 @@ func SavePlan(runDir string, routers []vrrp.RouterConfig, units []string) error 
 	return statefile.Save(planPath(runDir), CleanupPlan{Routers: routers, Units: units})
 }
 
-// Cleanup cleans up after a node whose processes have died. For each virtual router whose addresses
-// are still on the host, it resigns with priority 0. It also calls the function stop with the units that must run only
-// on a master. It removes the addresses when a successor advertises and the units have stopped, or after a time limit.
-// IPVS entries stay, because the next start adopts them. Cleanup is safe to call at any time while no director runs.
+// Cleanup restores the host after all of a node's processes have died, following the CleanupPlan in runDir. It resigns
+// with a priority 0 advert for each virtual router whose VIPs are still on the host, and calls stop with the systemd
+// units that may only run on a master. Once a successor advertises and the units have stopped, or after a timeout, it
+// removes the VIPs and restores the kernel parameters. The IPVS entries stay, because the next start adopts them.
+//
+// It's safe to call Cleanup at any time while no director process is running.
 func Cleanup(
 	ctx context.Context,
 	runDir string,
@@ -83,7 +86,8 @@ func Cleanup(
 	return errors.Join(loadErr, stopErr, removeErr, restoreErr)
 }
 
-// stopUnits stops the units of a crashed master. They might need the master's addresses until they have stopped.
+// stopUnits stops a crashed master's systemd units, waiting up to UnitsTimeout. Call it before removing the VIPs,
+// because the units may need them until they've stopped.
 func stopUnits(ctx context.Context, units []string, stop func(context.Context, []string) error) error {
 	if len(units) == 0 {
 		return nil
@@ -93,8 +97,9 @@ func stopUnits(ctx context.Context, units []string, stop func(context.Context, [
 	return stop(bounded, units)
 }
 
-// RemoveLeftovers removes what a crashed node left on the host, in case Cleanup has not run. If a unit does not stop,
-// RemoveLeftovers logs the error and continues.
+// RemoveLeftovers stops a crashed node's systemd units and removes its VIPs, interfaces, routes and linger rules. The
+// director process calls it at startup in case Cleanup hasn't run. If a unit doesn't stop, it logs the error and
+// continues.
 func RemoveLeftovers(
 	ctx context.Context,
 	runDir string,
@@ -111,9 +116,9 @@ func RemoveLeftovers(
 	return removeLeftovers(ctx, host, log)
 }
 
-// Vanish makes the host of a killed node as mute as a crashed one: it removes the addresses without resigning. A host
-// that forwards would pass packets for them on to the new master, so a route drops those. The next start removes these
-// routes with the other leftovers.
+// Vanish makes a node that a drill has killed look like a crashed machine, by removing its VIPs without resigning. A
+// host with forwarding enabled would pass packets for the VIPs on to the new master, so Vanish also adds blackhole
+// routes for them. The next start removes those routes along with the other leftovers.
 func Vanish(ctx context.Context, host Host) error {
 	present, err := host.Addresses(ctx)
 	if err != nil {
@@ -135,8 +140,8 @@ func Vanish(ctx context.Context, host Host) error {
 	return errors.Join(err, result.Err())
 }
 
-// removeLeftovers removes our links, addresses, routes and the rules of a linger after a crash. It starts with the
-// links, because removing a link also removes its addresses.
+// removeLeftovers removes haldir's virtual interfaces, VIPs, routes and linger rules after a crash. It starts with the
+// interfaces, because removing an interface also removes its addresses.
 func removeLeftovers(ctx context.Context, host Host, log *slog.Logger) error {
 	failed := func(what string, errs ...error) error {
 		if err := errors.Join(errs...); err != nil {
@@ -156,7 +161,8 @@ func removeLeftovers(ctx context.Context, host Host, log *slog.Logger) error {
 
 	routing, routingErr := host.SetRouting(ctx, netif.Routing{})
 	_, relayErr := host.SetRelays(ctx, nil)
-	_, hiddenErr := host.SetHidden(ctx, nil) // after the local routes, for which the host would answer ARP requests
+	// Unhide the VIPs only after their local routes are gone, or the host would answer ARP requests for them.
+	_, hiddenErr := host.SetHidden(ctx, nil)
 	return errors.Join(
 		failed("virtual interfaces", linkErr, links.Err()),
 		failed("addresses", addressErr, addresses.Err()),
@@ -165,6 +171,7 @@ func removeLeftovers(ctx context.Context, host Host, log *slog.Logger) error {
 	)
 }
 
+// removeOurAddresses removes all of haldir's VIPs from the host.
 func removeOurAddresses(ctx context.Context, host Host) (netif.AddressResult, error) {
 	change, err := host.ChangeAddresses(ctx, nil, nil, nil)
 	if err != nil {
@@ -176,8 +183,8 @@ func removeOurAddresses(ctx context.Context, host Host) (netif.AddressResult, er
 	return change.Finish(ctx)
 }
 
-// restoreHost restores the original kernel settings. It also deletes the CleanupPlan, which has been
-// carried out by now.
+// restoreHost puts the kernel parameters and IPVS timeouts back to their original values. It's the last step of a stop
+// or a cleanup, so it also deletes the CleanupPlan.
 func restoreHost(ctx context.Context, runDir string, host Host) error {
 	_, timeoutErr := setTimeouts(ctx, runDir, host.IPVS(), ipvsctl.Timeouts{})
 	sysctlErr := host.RestoreSysctls()
@@ -185,7 +192,8 @@ func restoreHost(ctx context.Context, runDir string, host Host) error {
 	return errors.Join(sysctlErr, timeoutErr, planErr)
 }
 
-// resign sends an advert with priority 0 for a virtual router, and waits for a successor.
+// resign sends a priority 0 advert for a virtual router, so that a backup takes over. It then waits up to
+// vrrp.HandoverBound for the successor's advert. It isn't an error if none arrives.
 func resign(ctx context.Context, router vrrp.RouterConfig, network vrrp.Network, log *slog.Logger) (err error) {
 	if router.Authentication, err = secret.Resolve(router.Authentication); err != nil {
 		return err
@@ -211,6 +219,7 @@ func resign(ctx context.Context, router vrrp.RouterConfig, network vrrp.Network,
 
 	bounded, cancel := context.WithTimeout(ctx, vrrp.HandoverBound(router.Interval))
 	defer cancel()
+	// Closing the port is what ends awaitSuccessor at the timeout.
 	stop := context.AfterFunc(bounded, func() { _ = port.Close() })
 	defer stop()
 	heard := awaitSuccessor(port, router, source)
@@ -218,7 +227,8 @@ func resign(ctx context.Context, router vrrp.RouterConfig, network vrrp.Network,
 	return nil
 }
 
-// awaitSuccessor waits until another router advertises. It returns false if the port is closed first.
+// awaitSuccessor waits until a host other than source advertises as the virtual router's master. It returns false if
+// the port is closed or fails first.
 func awaitSuccessor(port vrrp.Port, router vrrp.RouterConfig, source netip.Addr) bool {
 	datagrams := vrrp.Datagrams(16)
 	var advert vrrp.Packet

@@ -11,24 +11,24 @@ import (
 )
 
 const (
-	// conflictMemory is how long a removal by another program is remembered.
+	// conflictMemory is how long the Applier remembers that another program removed a VIP, route or routing rule.
 	conflictMemory = time.Minute
-	// maxQuickRepairs is how many removals within conflictMemory are repaired immediately. Later
-	// ones are repaired once every conflictPause.
+	// maxQuickRepairs is how many times within conflictMemory a removed VIP, route or rule is put back immediately.
+	// After that, it's put back only once every conflictPause.
 	maxQuickRepairs = 10
 	conflictPause   = time.Second
 )
 
-// conflicts counts how often another program removed one of our objects: addresses, or routes and rules.
-// It has no side effects, and is not safe for concurrent use.
+// conflicts counts how often another program has removed each of haldir's objects, where T identifies a VIP, a route or
+// a routing rule. It has no side effects and isn't safe for concurrent use.
 type conflicts[T comparable] struct {
-	held    func(T) bool      // reports whether the host had an object after the last application; nil before the first
-	removed map[T][]time.Time // when each object was recently found removed, the oldest time first
+	held    func(T) bool      // reports whether an object was in place at the last call to applied; nil before that
+	removed map[T][]time.Time // when each object was recently found missing, oldest first
 }
 
-// applied records the result of an application. It returns the added objects that the host already had
-// after the previous application, because another program must have removed those. The function held
-// reports whether the host has an object now.
+// applied records that the Applier has just added some objects to the host. It returns those that were already in place
+// at the previous call, since another program must have removed them in between. The function held reports whether an
+// object is in place now, and is kept for the next call.
 func (c *conflicts[T]) applied(now time.Time, added []T, held func(T) bool) []T {
 	var restored []T
 	for _, object := range added {
@@ -47,7 +47,8 @@ func (c *conflicts[T]) applied(now time.Time, added []T, held func(T) bool) []T 
 	return restored
 }
 
-// heldAddress returns a function that reports whether an address was desired and is present after an application.
+// heldAddress returns a function that reports whether an address is one of the desired VIPs and, according to result,
+// is on the host.
 func heldAddress(desired []netif.Address, result netif.AddressResult) func(netif.Address) bool {
 	return func(a netif.Address) bool {
 		compare := func(p netif.PresentAddress, a netif.Address) int { return p.Compare(a) }
@@ -56,7 +57,8 @@ func heldAddress(desired []netif.Address, result netif.AddressResult) func(netif
 	}
 }
 
-// heldRouting is like heldAddress, for routes and rules.
+// heldRouting returns a function that reports whether a route or rule, given as text, is desired and was set
+// successfully. The result and err come from Host.SetRouting.
 func heldRouting(desired netif.Routing, result netif.RoutingResult, err error) func(string) bool {
 	return func(what string) bool {
 		if err != nil || !desired.Has(what) {
@@ -67,7 +69,8 @@ func heldRouting(desired netif.Routing, result netif.RoutingResult, err error) f
 	}
 }
 
-// recent returns the removals within conflictMemory, but at most the last maxQuickRepairs+1.
+// recent returns the times within conflictMemory at which an object was found missing, but no more than the last
+// maxQuickRepairs+1.
 func (c *conflicts[T]) recent(now time.Time, object T) []time.Time {
 	const maxKept = maxQuickRepairs + 1
 	times := c.removed[object]
@@ -80,8 +83,8 @@ func (c *conflicts[T]) recent(now time.Time, object T) []time.Time {
 	return times
 }
 
-// pause returns how long to wait before the next repair. It is zero unless an object is removed
-// again and again.
+// pause returns how long to wait before putting removed objects back. It's zero unless an object has been removed
+// maxQuickRepairs times within conflictMemory.
 func (c *conflicts[T]) pause(now time.Time) time.Duration {
 	for object := range c.removed {
 		times := c.recent(now, object)
@@ -107,8 +110,9 @@ func (c *conflicts[T]) counts(now time.Time) map[T]int {
 	return counts
 }
 
-// noteConflicts logs the addresses, routes and rules that another program had removed, and adds them to the
-// journal. Each address, route or rule gets at most maxQuickRepairs events within a minute.
+// noteConflicts works out which of the VIPs, routes and rules that were just added had been removed by another program.
+// It logs them, counts them in out, and adds them to the journal, up to maxQuickRepairs events per object within a
+// minute.
 func (a *Applier) noteConflicts(w Work, out *Outcome) {
 	now := time.Now()
 	record := func(kind journal.Kind, subject, detailPrefix string, times int) {

@@ -14,92 +14,99 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Host is the machine that a director runs on. Methods that only read are safe for concurrent
-// use; the others must be called by one goroutine at a time.
+// Host is the director process's access to the kernel and the network. Kernel is the real implementation. Methods that
+// only read are safe for concurrent use, while the others must be called by one goroutine at a time.
 type Host interface {
 	LingerHost
-	// PrepareLinks creates and removes links with virtual MAC addresses, but does not bring
-	// them up. RaiseLinks does that.
+	// PrepareLinks creates and removes the interfaces that carry virtual MAC addresses, but doesn't bring them up.
 	PrepareLinks(ctx context.Context, desired []netif.VirtualLink) (netif.VirtualLinkResult, error)
+	// RaiseLinks brings up the interfaces from PrepareLinks that should be up.
 	RaiseLinks(ctx context.Context, desired []netif.VirtualLink) (netif.VirtualLinkResult, error)
-	// Links reads the interfaces of the host.
+	// Links reads the host's network interfaces.
 	Links(ctx context.Context) ([]netif.Link, error)
-	// ChangeAddresses starts to replace our addresses with the desired ones. The map holds the attributes of the
-	// addresses that have any. For senders, see netif.Addresses.Senders.
+	// ChangeAddresses prepares to replace haldir's VIPs on the host with the desired ones. The caller carries out the
+	// steps through the returned AddressChange. The map with holds the attributes of VIPs that have any, and senders
+	// lists the interfaces on which the host's own address must come before the VIPs.
 	ChangeAddresses(
 		ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes, senders []string,
 	) (netif.AddressChange, error)
-	// AddRouting is the quick part of SetRouting for routes and rules that are probably missing. It returns the added
-	// ones, and whether that was all.
+	// AddRouting is a shortcut for a takeover. It adds routes and routing rules that are probably missing, without
+	// reading the existing routes as SetRouting does. It returns the ones it added, and whether it added all of them.
 	AddRouting(ctx context.Context, fresh netif.Routing) (added []string, all bool)
-	// SetRouting replaces our routes and rules.
+	// SetRouting replaces haldir's routes and routing rules with the desired ones.
 	SetRouting(ctx context.Context, desired netif.Routing) (netif.RoutingResult, error)
-	// Addresses reads the addresses of the host.
+	// Addresses reads the host's IP addresses, including those that aren't haldir's.
 	Addresses(ctx context.Context) ([]netif.PresentAddress, error)
 	// RouteTo returns the route that the kernel chooses for an address.
 	RouteTo(ctx context.Context, to netip.Addr) (netif.Route, error)
-	// IPVS returns the kernel's IPVS. A node without services does not use IPVS, so its kernel need not support it.
+	// IPVS returns a handle for the kernel's IPVS. A node without services doesn't use it, so its kernel doesn't have
+	// to support IPVS.
 	IPVS() IPVS
-	// Counters reads services like IPVS().ReadServices, but changes of the table do not wait for its end.
+	// Counters reads IPVS services with their statistics, like IPVS().ReadServices, but without holding up changes to
+	// the table.
 	Counters(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error)
-	// TableFingerprint returns a number that changes with the IPVS table. It is cheap, and might not cover settings
-	// that are rarely changed.
+	// TableFingerprint returns a checksum that changes when the IPVS table does. It's cheaper than reading the table,
+	// but may miss settings that rarely change.
 	TableFingerprint(ctx context.Context) (uint64, error)
-	// Buckets reads the size of the hash table of IPVS connections.
+	// Buckets reads the size of the IPVS connection hash table.
 	Buckets(ctx context.Context) (uint32, error)
 	// Module returns the state of a kernel module. It never loads one.
 	Module(name string) (netif.ModuleState, error)
-	// SyncBacklog reads how much data waits in the sockets of the synchronisation daemons on a port.
+	// SyncBacklog reads how much data is queued in the sockets of the IPVS sync daemons that use this port.
 	SyncBacklog(port uint16) (ipvsctl.SyncBacklog, error)
-	// Connections calls fn with each entry of the connection table, until fn returns false or ctx ends.
+	// Connections calls fn with each entry in the IPVS connection table, until fn returns false or ctx is done.
 	Connections(ctx context.Context, fn func(ipvsctl.Connection) bool) error
-	// CopyConnections sends entries of the connection table as sync messages. It is safe for concurrent use.
+	// CopyConnections sends the IPVS connections that c selects as connection sync messages, and returns how many it
+	// sent. It's safe for concurrent use.
 	CopyConnections(ctx context.Context, c connsync.Copy) (sent int, err error)
-	// SetMarks replaces our rules that mark packets, and reports whether that changed anything.
+	// SetMarks replaces haldir's nftables rules that set firewall marks, and reports whether anything changed.
 	SetMarks(ctx context.Context, rules []fwmark.Rule) (changed bool, err error)
-	// SetSNAT replaces our rules for source NAT, and reports whether that changed anything.
+	// SetSNAT replaces haldir's source NAT rules, and reports whether anything changed.
 	SetSNAT(ctx context.Context, rules []snat.Rule) (changed bool, err error)
-	// SetNoTrack replaces our rules that let invalid packets pass the firewall, and reports whether that changed
-	// anything.
+	// SetNoTrack replaces haldir's notrack rules, which let packets that conntrack would consider invalid pass the
+	// firewall. It reports whether anything changed.
 	SetNoTrack(ctx context.Context, rules []notrack.Rule) (changed bool, err error)
-	// TrySNAT returns an error if the kernel refuses these rules. It changes nothing, and is safe for concurrent use.
+	// TrySNAT returns an error if the kernel would reject these source NAT rules. It doesn't install them, and is safe
+	// for concurrent use.
 	TrySNAT(rules []snat.Rule) error
-	// WatchRules calls the function changed once at the start, and after each change to nftables, until ctx ends. That
-	// function must not block.
+	// WatchRules calls changed once at the start and then after every change to nftables, until ctx is done. The
+	// callback must not block.
 	WatchRules(ctx context.Context, changed func()) error
-	// SetSysctls replaces the set of kernel parameters that haldir keeps. It records the
-	// original values before the first change, and skips parameters of missing interfaces.
+	// SetSysctls replaces the set of kernel parameters that haldir manages. It saves each parameter's original value
+	// before first changing it, and skips the parameters of interfaces that don't exist.
 	SetSysctls(desired []netif.Sysctl) error
-	// KeepsSysctl reports whether a kernel parameter is in that set, which a previous process may have left.
+	// KeepsSysctl reports whether haldir manages a kernel parameter, because this process or a previous one passed it
+	// to SetSysctls.
 	KeepsSysctl(path string) bool
-	// WatchSysctl calls the function changed after another program may have written a kernel parameter, until ctx ends.
+	// WatchSysctl calls changed whenever another program may have written the kernel parameter, until ctx is done.
 	WatchSysctl(ctx context.Context, path string, changed func()) error
-	// RestoreSysctls restores the original values of all kernel parameters.
+	// RestoreSysctls restores the original values of the kernel parameters that SetSysctls changed.
 	RestoreSysctls() error
-	// Announce replaces the set of announced addresses. If the argument again is true, all announcements start over.
-	// Announce does not block. The caller must not modify the map afterwards.
+	// Announce replaces the set of VIPs that are announced with gratuitous ARP or neighbor advertisements. If again is
+	// true, all announcements start over. Announce doesn't block, and the caller must not modify the map afterward.
 	Announce(targets map[arp.Target]arp.Schedule, again bool)
-	// Announced returns the state of the announcements.
+	// Announced returns the status of each VIP that's being announced.
 	Announced(ctx context.Context) (map[arp.Target]arp.TargetStatus, error)
-	// Claims reports each ARP packet in which another station claims one of our addresses, until ctx ends. The function
-	// held reports whether an address is ours.
+	// Claims calls sink for each ARP packet or neighbor advertisement on ifname in which another host claims an address
+	// for which held returns true. It runs until ctx is done.
 	Claims(ctx context.Context, ifname string, held func(netip.Addr) bool, sink func(arp.Claim)) error
-	// PauseEarly stops or resumes the listening for claims before the firewall. It does not block.
+	// PauseEarly stops or resumes listening for other hosts' claims ahead of the firewall; see
+	// arp.Announcer.PauseEarly. It doesn't block.
 	PauseEarly(paused bool)
-	// WatchFirewallAbsence calls the function absent if the host has no firewall, and returns as soon as it may have
-	// one; see firewall.WatchAbsence.
+	// WatchFirewallAbsence calls absent if the host has no firewall, and returns as soon as it may have one; see
+	// firewall.WatchAbsence.
 	WatchFirewallAbsence(ctx context.Context, poll <-chan struct{}, absent func())
-	// Claimants looks for stations on the segment that hold the given addresses. The addresses must be of one family.
-	// It returns the hardware addresses of the stations that reply within the duration wait.
+	// Claimants asks the network on ifname which other hosts hold the given addresses, which must all be of one IP
+	// family. It returns the MAC addresses of the hosts that reply within wait.
 	Claimants(
 		ctx context.Context, ifname string, addresses []netip.Addr, wait time.Duration,
 	) (map[netip.Addr]string, error)
-	// Run reports changes of links and addresses, and sends the announcements, until ctx ends.
+	// Run sends the announcements and passes changes to interfaces, addresses and routes to sink, until ctx is done.
 	// The sink must not block.
 	Run(ctx context.Context, sink func(netif.Event)) error
 }
 
-// IPVS reads and changes the kernel's IPVS.
+// IPVS reads and changes the kernel's IPVS table, sync daemons and connection timeouts.
 type IPVS = interface {
 	ipvsctl.Handle
 	ipvsctl.SyncHandle

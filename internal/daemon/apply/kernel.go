@@ -23,23 +23,22 @@ import (
 	"github.com/haldir-lb/haldir/realserver"
 )
 
-// Kernel is the Host that this process runs on.
+// Kernel implements Host for the machine that this process runs on. See Host for what its methods do.
 type Kernel struct {
 	sysctls   string // path of the file that records the original kernel parameters
 	addresses *netif.Addresses
 	netif.Director
 	*arp.Announcer
 	ipvs     *ipvsnl.Handle
-	counters *ipvsnl.Handle // a second one, because a handle executes one call at a time
+	counters *ipvsnl.Handle // a separate handle for Counters, because a handle runs one call at a time
 	log      *slog.Logger
 }
 
-// NewKernel returns the host that this process runs on. It records the original values of kernel
-// parameters in the run directory.
+// NewKernel returns the Host for this machine. When it changes a kernel parameter, it saves the original value in
+// runDir.
 func NewKernel(runDir string, log *slog.Logger) *Kernel {
 	addresses := netif.NewAddresses()
-	// One host can be both a director and a real server. The addresses of the real server are on
-	// interfaces that the director does not touch.
+	// A node can also be a real server, which has the VIPs on interfaces of its own. Leave those alone.
 	addresses.Interfaces = func(name string) bool { return !realserver.Owns(name) }
 	return &Kernel{
 		sysctls:   filepath.Join(runDir, "sysctls.json"),
@@ -52,7 +51,7 @@ func NewKernel(runDir string, log *slog.Logger) *Kernel {
 	}
 }
 
-// Close closes the connections to the kernel. It changes nothing on the host.
+// Close closes the IPVS netlink sockets. It changes nothing on the host.
 func (k *Kernel) Close() {
 	_ = k.ipvs.Close()
 	_ = k.counters.Close()
@@ -172,7 +171,7 @@ func (k *Kernel) Announced(ctx context.Context) (map[arp.Target]arp.TargetStatus
 func (k *Kernel) Claimants(
 	ctx context.Context, ifname string, addresses []netip.Addr, wait time.Duration,
 ) (map[netip.Addr]string, error) {
-	answers, err := arp.ReachAll(ctx, ifname, addresses, wait) // any answers are returned with the error
+	answers, err := arp.ReachAll(ctx, ifname, addresses, wait) // may return answers along with an error
 	claimants := make(map[netip.Addr]string, len(answers))
 	for address, mac := range answers {
 		claimants[address] = mac.String()

@@ -8,25 +8,30 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
 )
 
-// LingerHost is the part of a Host that lets TCP connections finish on the old master, or ends them.
+// LingerHost is the part of Host that deals with open TCP connections when a VIP moves. It lets them finish on the old
+// master, or resets them.
 type LingerHost interface {
-	// SetRelays replaces our relays, and reports whether that changed anything.
+	// SetRelays replaces the nftables rules with which a new master passes packets on to the old one, and reports
+	// whether anything changed.
 	SetRelays(context.Context, []relay.Relay) (changed bool, err error)
-	// SetHidden replaces our hidden addresses, and reports whether that changed anything.
+	// SetHidden replaces the nftables rules that keep an old master from answering ARP for VIPs that it still accepts
+	// packets for, and reports whether anything changed.
 	SetHidden(context.Context, []relay.Hidden) (changed bool, err error)
-	// TryLinger returns an error if the kernel lacks something that a linger needs. It only loads modules.
+	// TryLinger returns an error if the kernel lacks something that a linger needs. It may load kernel modules, but
+	// changes nothing else.
 	TryLinger() error
-	// OpenConnections reads the TCP connections at some addresses.
+	// OpenConnections returns the open TCP connections whose local address is one of the given ones.
 	OpenConnections([]netip.Addr) ([]tcpconn.Connection, error)
-	// LacksRoute reports whether the host has no route to the peer of a connection.
+	// LacksRoute reports whether the host has no route to a connection's remote address.
 	LacksRoute(tcpconn.Connection) bool
-	// ReceivedSegments reads how many segments have arrived for a hidden address.
+	// ReceivedSegments returns how many TCP segments this host has accepted for a VIP on which it lingers.
 	ReceivedSegments(relay.Hidden) (uint64, error)
-	// RelayedSegments reads how many segments a relay has passed on.
+	// RelayedSegments returns how many TCP segments this host has relayed to a VIP's old master.
 	RelayedSegments(relay.Relay) (uint64, error)
-	// StrandedSockets reads the TCP sockets at those of the addresses that the host does not have.
+	// StrandedSockets returns the TCP sockets whose local address is one of the given ones and is no longer on this
+	// host.
 	StrandedSockets([]netip.Addr) ([]tcpconn.Socket, error)
-	// ResetSockets closes sockets, and sends their peers a reset.
+	// ResetSockets closes the sockets and sends a TCP reset to their remote ends.
 	ResetSockets([]tcpconn.Socket) error
 }
 

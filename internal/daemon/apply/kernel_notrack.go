@@ -11,7 +11,7 @@ func (k *Kernel) SetNoTrack(ctx context.Context, rules []notrack.Rule) (bool, er
 	return notrack.Set(ctx, rules)
 }
 
-// OriginalSysctl returns the number that a kernel parameter has when haldir does not set it.
+// OriginalSysctl returns the value that a numeric kernel parameter would have if haldir didn't set it.
 func (k *Kernel) OriginalSysctl(path string) (int, error) {
 	return netif.OriginalSysctl(k.sysctls, path)
 }

@@ -17,24 +17,26 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// resetBatch is how many sockets are closed before the Applier looks for newer work, such as a takeover.
+// resetBatch is how many sockets the Applier resets at a time before it checks for newer work, such as a takeover.
 const resetBatch = 500
 
-// lingerState is what the Applier has done for desired.Lingering.
+// lingerState is what the Applier remembers about the linger rules it has set and the connections it has reset.
 type lingerState struct {
 	relays []relay.Relay  // the relays that were last set in the kernel
-	hidden []relay.Hidden // the hidden addresses that were last set in the kernel
-	// relayChange is the call whose result hasn't been recorded yet, or nil. It only outlives an application if a
-	// takeover has stopped waiting for it.
+	hidden []relay.Hidden // the VIPs that were last hidden from ARP
+	// relayChange is the Host.SetRelays call whose result hasn't been recorded yet, or nil. It's still set after
+	// Applier.apply returns only if a takeover has stopped waiting for the call.
 	relayChange *relayChange
-	// clean is true if the kernel is known to have none of these rules. A previous process may have left some.
+	// clean is true if the kernel is known to have no linger rules. It starts out false, because a previous process may
+	// have left some.
 	clean bool
-	// cleared has the addresses of desired.Lingering.Gone at which no socket is left.
+	// cleared holds the VIPs in desired.Lingering.Gone whose connections have been dealt with, so that they aren't
+	// searched for again.
 	cleared map[netip.Addr]bool
 }
 
-// beginLinger sets the rules and routes that have to exist before an address comes or goes. It removes nothing, so that
-// a takeover after a failure does not wait for it.
+// beginLinger adds the linger rules and local routes that must be in place before a VIP is added or removed. It leaves
+// removing old ones to endLinger, so that a takeover after a failure doesn't have to wait for that.
 func (a *Applier) beginLinger(ctx context.Context, w Work, out *Outcome) {
 	relays := w.Lingering.Relays
 	if a.linger.lacksAny(relays) && !a.linger.overtakes(relays) {
@@ -49,16 +51,16 @@ func (a *Applier) beginLinger(ctx context.Context, w Work, out *Outcome) {
 	}
 }
 
-// relayChange is a call of Host.SetRelays in a goroutine of its own.
+// relayChange is a call to Host.SetRelays that runs in its own goroutine, so that a takeover can stop waiting for it.
 type relayChange struct {
 	relays  []relay.Relay
-	done    chan struct{} // closed when the next fields have the result
+	done    chan struct{} // closed once changed and err hold the result
 	changed bool
 	err     error
 }
 
-// beginRelays sets the relays. If they are urgent and take too long, it leaves the call running, and starts another
-// application when the call returns.
+// beginRelays calls Host.SetRelays and waits for it, leaving the result for finishRelays. If a relay is urgent, it
+// waits no longer than config.RelayTimeout. The call then keeps running, and wakes the Applier when it returns.
 func (a *Applier) beginRelays(ctx context.Context, relays []relay.Relay) {
 	change := &relayChange{relays: relays, done: make(chan struct{})}
 	a.linger.relayChange = change
@@ -86,10 +88,12 @@ func anyUrgent(relays []relay.Relay) bool {
 	return slices.ContainsFunc(relays, func(r relay.Relay) bool { return r.Urgent })
 }
 
-// overtakes reports whether a takeover has to carry on while a late call of Host.SetRelays is still running. Waiting
-// would hold up the next virtual router's VIPs, as well as announcements, which wait for the outcome after a stall.
+// overtakes reports whether a takeover should carry on without waiting for an earlier Host.SetRelays call that's still
+// running. That's the case if one of the relays is urgent. Waiting would hold up the next virtual router's VIPs, as
+// well as the announcements after a stall, which wait for the Applier's outcome.
 //
-// Once no relay is urgent, the Applier waits for the call like for any other, so a lasting hang is still noticed.
+// Once no relay is urgent, the Applier waits for the call as it would for any other, so a permanent hang is still
+// noticed.
 func (l *lingerState) overtakes(relays []relay.Relay) bool {
 	if l.relayChange == nil {
 		return false
@@ -102,7 +106,8 @@ func (l *lingerState) overtakes(relays []relay.Relay) bool {
 	}
 }
 
-// finishRelays waits for the change that beginRelays has begun, if there is one.
+// finishRelays waits for the Host.SetRelays call that beginRelays started, if there is one. It records the result and
+// returns the call's error.
 func (a *Applier) finishRelays() error {
 	change := a.linger.relayChange
 	if change == nil {
@@ -113,7 +118,8 @@ func (a *Applier) finishRelays() error {
 	return a.recordRelays(change.relays, change.changed, change.err)
 }
 
-// endLinger resets the connections that cannot continue, and removes the rules that are no longer desired.
+// endLinger resets the connections that can't continue because another node holds their VIP, and removes the linger
+// rules that are no longer desired. It does nothing while a takeover is skipping a slow Host.SetRelays call.
 func (a *Applier) endLinger(ctx context.Context, w Work, out *Outcome) {
 	if a.linger.overtakes(w.Lingering.Relays) {
 		return
@@ -127,7 +133,7 @@ func (a *Applier) endLinger(ctx context.Context, w Work, out *Outcome) {
 	}
 }
 
-// setLingerRules makes the rules exactly the desired ones.
+// setLingerRules makes the nftables rules for relayed and hidden VIPs match w exactly, adding and removing as needed.
 func (a *Applier) setLingerRules(w Work) error {
 	ctx := context.Background()
 	none := !w.Lingering.HasRules()
@@ -146,7 +152,8 @@ func (a *Applier) setRelays(ctx context.Context, relays []relay.Relay) error {
 	return a.recordRelays(relays, changed, err)
 }
 
-// recordRelays records the result of Host.SetRelays, and returns its error.
+// recordRelays updates the Applier's lingerState with the result of a Host.SetRelays call, logs any change, and returns
+// err.
 func (a *Applier) recordRelays(relays []relay.Relay, changed bool, err error) error {
 	a.linger.clean = false
 	if err != nil {
@@ -171,25 +178,25 @@ func (a *Applier) setHidden(ctx context.Context, hidden []relay.Hidden) error {
 	return nil
 }
 
-// hasRelay reports whether the kernel already has a relay for this address.
+// hasRelay reports whether the Applier has already set up a relay for this VIP.
 func (l *lingerState) hasRelay(address netip.Addr) bool {
 	return slices.ContainsFunc(l.relays, func(r relay.Relay) bool { return r.Address == address })
 }
 
-// lacksAny reports whether the kernel has no relay yet for one of these addresses.
+// lacksAny reports whether any of these relays is for a VIP that doesn't have a relay in the kernel yet.
 func (l *lingerState) lacksAny(relays []relay.Relay) bool {
 	return slices.ContainsFunc(relays, func(r relay.Relay) bool { return !l.hasRelay(r.Address) })
 }
 
-// hides reports whether the kernel already has the rules that hide this address.
+// hides reports whether the Applier has already set the rules that hide h's VIP from ARP.
 func (l *lingerState) hides(h relay.Hidden) bool {
 	return slices.ContainsFunc(l.hidden, func(other relay.Hidden) bool {
 		return other.Address == h.Address
 	})
 }
 
-// withLocalRoutes extends routing by a local route for each of the addresses that is hidden. Without its rules, the
-// route would make this host answer ARP requests.
+// withLocalRoutes returns routing plus a local route for each of the given VIPs, so that the host keeps accepting their
+// packets. It skips VIPs that aren't hidden yet, because the route would make this host answer ARP requests for them.
 func (l *lingerState) withLocalRoutes(routing netif.Routing, addresses []relay.Hidden) netif.Routing {
 	routing.Routes = slices.Clip(routing.Routes) // append must not write to the caller's array
 	for _, h := range slicesx.Filter(addresses, l.hides) {
@@ -198,8 +205,8 @@ func (l *lingerState) withLocalRoutes(routing netif.Routing, addresses []relay.H
 	return routing
 }
 
-// acceptHidden hides further addresses, and then adds local routes, so that the host accepts packets for them although
-// no interface has them.
+// acceptHidden makes the host accept packets for VIPs that aren't on any of its interfaces. It first hides them from
+// ARP, in addition to those already hidden, and then sets routing plus a local route for each hidden VIP.
 func (a *Applier) acceptHidden(ctx context.Context, routing netif.Routing, addresses []relay.Hidden) error {
 	further := slicesx.Filter(addresses, func(h relay.Hidden) bool {
 		return !a.linger.hides(h)
@@ -213,7 +220,8 @@ func (a *Applier) acceptHidden(ctx context.Context, routing netif.Routing, addre
 	return err
 }
 
-// resetStranded resets the connections at addresses that another node has taken. It tries each address once.
+// resetStranded resets this host's TCP connections on VIPs that another node has taken. It tries each VIP once, and
+// only logs a failure.
 func (a *Applier) resetStranded(ctx context.Context, w Work) {
 	cleared := make(map[netip.Addr]bool, len(w.Lingering.Gone))
 	var taken []netip.Addr
@@ -237,8 +245,9 @@ func (a *Applier) resetStranded(ctx context.Context, w Work) {
 	}
 }
 
-// reset closes sockets. For that moment the host uses their addresses again, so that the clients get a reset. If newer
-// work arrives, the next application closes the rest.
+// reset closes sockets on VIPs that this host no longer holds. So that the clients get a TCP reset, it briefly gives
+// those VIPs local routes while hiding them from ARP. If newer work arrives, it stops early and leaves the remaining
+// sockets for the next call to resetStranded.
 func (a *Applier) reset(ctx context.Context, w Work, sockets []tcpconn.Socket) error {
 	var addresses []netip.Addr
 	for _, s := range sockets {
@@ -285,7 +294,7 @@ func joinAddresses(addresses []netip.Addr) string {
 	return safetext.List(slicesx.Map(addresses, netip.Addr.String))
 }
 
-// superseded reports whether newer work waits.
+// superseded reports whether Set has been called with newer work than w.
 func (a *Applier) superseded(w Work) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

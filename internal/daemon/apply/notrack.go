@@ -8,11 +8,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/notrack"
 )
 
-// setNoTrack sets the rules that let invalid packets pass the firewall. Unless compare is true, it does not read
-// unchanged rules, which would delay a takeover.
+// setNoTrack sets the notrack rules, which let packets that conntrack would consider invalid pass the firewall. Reading
+// the rules from the kernel would delay a takeover, so if want hasn't changed, it only does that when compare is true.
 func (a *Applier) setNoTrack(ctx context.Context, want desired.NoTrack, compare bool) error {
 	if !want.Decided {
-		return nil
+		return nil // keep the previous director process's rules for now
 	}
 	last := a.last.State.NoTrack
 	lastSucceeded := last.Decided && a.applied.NoTrackErr == nil

@@ -9,19 +9,20 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// serviceRecord is the record of our IPVS services, including those that are no longer configured.
-// It is a file in the run directory, so that a later process can remove those services.
+// serviceRecord lists the IPVS services that belong to haldir, including those that are no longer configured but may
+// still be in the kernel. It's saved in the run directory so that a later director process can remove those.
 type serviceRecord struct {
 	path    string
 	current map[ipvsctl.ServiceKey]bool // the content of the file; never modified, only replaced
 }
 
-// RecordedServices is the format of the record.
+// RecordedServices is the format of services.json, the file in the run directory that lists haldir's IPVS services.
 type RecordedServices struct {
 	Services []ipvsctl.ServiceKey `json:"services"`
 }
 
-// openServiceRecord reads the record of a previous process. After an error the record is empty.
+// openServiceRecord reads the list of IPVS services that a previous process saved in runDir. If that fails, it returns
+// an empty, usable record along with the error.
 func openServiceRecord(runDir string) (*serviceRecord, error) {
 	r := &serviceRecord{path: filepath.Join(runDir, "services.json"), current: make(map[ipvsctl.ServiceKey]bool)}
 	var saved RecordedServices
@@ -32,7 +33,8 @@ func openServiceRecord(runDir string) (*serviceRecord, error) {
 	return r, err
 }
 
-// add records services before they are loaded. The caller must not modify the map afterwards.
+// add adds services to the saved list. Call it before adding them to the kernel, so that a crash can't leave one behind
+// unlisted. The caller must not modify the map afterward.
 func (r *serviceRecord) add(services map[ipvsctl.ServiceKey]bool) error {
 	if maps.Equal(services, r.current) {
 		r.current = services // share the caller's map, so that the equal one can be freed
@@ -43,7 +45,7 @@ func (r *serviceRecord) add(services map[ipvsctl.ServiceKey]bool) error {
 	return r.replace(union)
 }
 
-// replace makes the record hold exactly these services. The caller must not modify the map afterwards.
+// replace makes the saved list contain exactly these services. The caller must not modify the map afterward.
 func (r *serviceRecord) replace(services map[ipvsctl.ServiceKey]bool) error {
 	if maps.Equal(services, r.current) {
 		return nil
@@ -56,7 +58,7 @@ func (r *serviceRecord) replace(services map[ipvsctl.ServiceKey]bool) error {
 	return nil
 }
 
-// remove deletes the record.
+// remove empties the list and deletes its file.
 func (r *serviceRecord) remove() error {
 	r.current = make(map[ipvsctl.ServiceKey]bool)
 	return statefile.Remove(r.path)

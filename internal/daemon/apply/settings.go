@@ -20,9 +20,9 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// keepSysctls sets the kernel parameters if they might have changed. Another program can change them, and so can
-// recreating an interface or reloading a module. The director has already set them once, so that it can refuse a reload
-// if setting them fails.
+// keepSysctls sets the kernel parameters in w, unless there's no reason to think that they differ. Another program can
+// change them, and so can recreating an interface or reloading a module. The director has already set them once, so
+// that it can refuse a reload if that fails.
 func (a *Applier) keepSysctls(w Work, sweep bool) error {
 	stale := a.staleSysctls.Swap(false)
 	alreadySet := a.applied.SysctlErr == nil && slices.Equal(w.Sysctls, a.last.Sysctls)
@@ -32,8 +32,8 @@ func (a *Applier) keepSysctls(w Work, sweep bool) error {
 	return a.host.SetSysctls(w.Sysctls)
 }
 
-// keepTimeouts sets the connection timeouts if they might have changed. Another program can change them, and so can
-// reloading the module.
+// keepTimeouts sets the IPVS connection timeouts if they're new or failed last time. It also checks them in every
+// sweep, because another program or a reload of the ip_vs module can change them.
 func (a *Applier) keepTimeouts(ctx context.Context, w Work, sweep bool) error {
 	alreadySet := a.applied.TimeoutErr == nil && w.Timeouts == a.last.Timeouts
 	if alreadySet && !sweep {
@@ -48,8 +48,8 @@ func (a *Applier) keepTimeouts(ctx context.Context, w Work, sweep bool) error {
 
 func timeoutsPath(runDir string) string { return filepath.Join(runDir, "timeouts.json") }
 
-// setTimeouts sets the desired timeouts, and returns those that it had to change. It keeps the
-// original ones in the run directory.
+// setTimeouts sets the IPVS connection timeouts and returns those that it had to change. It saves the original values
+// in runDir, and restores them if desired is zero.
 func setTimeouts(
 	ctx context.Context, runDir string, host ipvsctl.TimeoutHandle, desired ipvsctl.Timeouts,
 ) (ipvsctl.Timeouts, error) {
@@ -61,7 +61,7 @@ func setTimeouts(
 	noneHeld := held == ipvsctl.HeldTimeouts{}
 	noneDesired := desired == ipvsctl.Timeouts{}
 	if noneHeld && noneDesired {
-		return ipvsctl.Timeouts{}, nil // the kernel need not have ip_vs
+		return ipvsctl.Timeouts{}, nil // don't touch IPVS, which this kernel may not have
 	}
 	save := func(next ipvsctl.HeldTimeouts) error {
 		if next == held {
@@ -76,8 +76,9 @@ func setTimeouts(
 	return ipvsctl.KeepTimeouts(ctx, host, held, desired, save)
 }
 
-// setRules sets our rules in nftables. The kernel need not have nftables unless there are or were such rules. Unless
-// compare is true, it does not read unchanged rules for source NAT, which would delay a takeover.
+// setRules sets haldir's nftables rules for firewall marks, source NAT and notrack, and stores the errors in out. It
+// doesn't need nftables unless there are or were such rules. Reading rules from the kernel would delay a takeover, so
+// it skips unchanged source NAT and notrack rules unless compare is true.
 func (a *Applier) setRules(ctx context.Context, state desired.State, compare bool, out *Outcome) {
 	marks := ruleKind[fwmark.Rule]{name: "firewall marks", replace: a.host.SetMarks, mayExist: &a.mayExist.marks}
 	out.MarkErr = marks.set(ctx, a.log, state.Marks)
@@ -89,14 +90,15 @@ func (a *Applier) setRules(ctx context.Context, state desired.State, compare boo
 	out.NoTrackErr = a.setNoTrack(ctx, state.NoTrack, compare)
 }
 
-// ruleKind is one kind of our rules in nftables. R is the type of a rule.
+// ruleKind describes how to set one kind of haldir's nftables rules, such as source NAT. R is the type of a rule.
 type ruleKind[R any] struct {
 	name     string // for the log
 	replace  func(context.Context, []R) (changed bool, err error)
 	mayExist *bool // points to a field of Applier.mayExist
 }
 
-// set sets the rules of this kind, and records whether any may exist now.
+// set replaces the rules of this kind, and updates k.mayExist. It doesn't call the kernel if no rules are wanted and
+// none can exist.
 func (k ruleKind[R]) set(ctx context.Context, log *slog.Logger, rules []R) error {
 	if len(rules) == 0 && !*k.mayExist {
 		return nil
@@ -109,9 +111,9 @@ func (k ruleKind[R]) set(ctx context.Context, log *slog.Logger, rules []R) error
 	return err
 }
 
-// watch starts to watch the settings whose repair cannot wait for a sweep, as soon as we depend on them. Other programs
-// flush all of nftables when they load their own rules. Source NAT and the reuse of ports depend on
-// netif.IPVSConntrack.
+// watch starts goroutines that watch the two things whose repair can't wait for the next sweep, each as soon as haldir
+// depends on it. One is nftables, because other programs flush the whole ruleset when they load their own. The other is
+// the kernel parameter netif.IPVSConntrack, on which source NAT and port reuse depend.
 func (a *Applier) watch(ctx context.Context) {
 	lingers := len(a.linger.relays) > 0 || len(a.linger.hidden) > 0
 	hasRules := a.mayExist.marks || a.mayExist.snat || a.mayExist.notrack || lingers
@@ -137,8 +139,8 @@ func (a *Applier) watchConntrack(ctx context.Context) error {
 	})
 }
 
-// repairRules restores our rules in nftables, and nothing else. It publishes an outcome only if this attempt
-// fails or the previous attempt to set the rules failed.
+// repairRules restores haldir's nftables rules after a change to nftables, without touching anything else. It publishes
+// an outcome only if it fails or if the previous attempt to set the rules failed.
 func (a *Applier) repairRules(ctx context.Context) error {
 	bounded, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
@@ -156,14 +158,14 @@ func (a *Applier) repairRules(ctx context.Context) error {
 	return err
 }
 
-// syncsPath returns the path of the file that records our synchronisation daemons, including those that
-// are no longer configured.
+// syncsPath returns the path of the file that lists haldir's IPVS sync daemons, including those that are no longer
+// configured but may still be running.
 func syncsPath(runDir string) string { return filepath.Join(runDir, "connection-sync.json") }
 
-// ownsSync reports whether a running daemon is in the record.
+// ownsSync reports whether a running IPVS sync daemon is one of haldir's, according to the saved list.
 func (a *Applier) ownsSync(d ipvsctl.SyncDaemon) bool { return slices.ContainsFunc(a.syncs, d.Same) }
 
-// recordSyncs replaces the record.
+// recordSyncs saves the list of haldir's IPVS sync daemons in the run directory, or deletes the file if there are none.
 func (a *Applier) recordSyncs(daemons []ipvsctl.SyncDaemon) error {
 	if slices.Equal(daemons, a.syncs) {
 		return nil
@@ -180,15 +182,16 @@ func (a *Applier) recordSyncs(daemons []ipvsctl.SyncDaemon) error {
 	return err
 }
 
-// RestartSync restarts the synchronisation daemons. That is necessary when their interface was
-// replaced or got a new address. When the daemons start, the kernel binds their sockets to the interface's index and
-// address. It lists the daemons as running even after that index or address is gone.
+// RestartSync makes Run restart the IPVS sync daemons. Call it when their interface has been recreated or has a new
+// address. The kernel binds a daemon's socket to the interface's index and address at startup, and keeps listing the
+// daemon as running after either is gone.
 func (a *Applier) RestartSync() {
 	a.staleSync.Store(true)
 	a.Kick()
 }
 
-// setSync starts and stops the synchronisation daemons. It records them before it starts them.
+// setSync starts the desired IPVS sync daemons and stops any others that are haldir's. It saves new daemons to the run
+// directory before starting them, so that a later process knows about them even after a crash.
 func (a *Applier) setSync(ctx context.Context, desired []ipvsctl.SyncDaemon) (ipvsctl.SyncResult, error) {
 	if len(desired) == 0 && len(a.syncs) == 0 {
 		return ipvsctl.SyncResult{}, nil

@@ -11,20 +11,22 @@ import (
 )
 
 const (
-	// largeTable is the number of services from which a sweep reads the table in slices.
+	// largeTable is the number of IPVS services at which a sweep starts reading the table in slices, not all at once.
 	largeTable = 200
-	// sliceLen is the number of services in a slice. New work waits for one or two slices.
+	// sliceLen is how many services of a large table a sweep reads at a time. New work waits for one or two such reads.
 	sliceLen = 8
 )
 
-// tableSweep compares a large IPVS table with the kernel, one slice at a time, between the applications. It changes
-// nothing: if it finds a difference, an application compares and repairs the whole table.
+// tableSweep is the progress of a periodic comparison of a large IPVS table with the kernel. Run compares a few
+// services (a slice) at a time, in between other work. The sweep itself changes nothing. If it finds a difference, the
+// Applier compares and repairs the whole table.
 type tableSweep struct {
-	unread []ipvsctl.ServiceKey // sorted; empty if no sweep is under way
-	took   time.Duration        // for the slices so far
+	unread []ipvsctl.ServiceKey // the services still to compare, sorted; empty if no sweep is in progress
+	took   time.Duration        // the total time spent on the slices so far
 }
 
-// beginSweep starts a sweep of the table, unless one is under way.
+// beginSweep starts comparing the configured IPVS services with the kernel in slices, unless that's already in
+// progress.
 func (t *tableState) beginSweep(w Work) {
 	if len(t.sweep.unread) > 0 {
 		return
@@ -34,14 +36,14 @@ func (t *tableState) beginSweep(w Work) {
 	t.suspect = false
 }
 
-// always is a channel that is always ready.
+// always is a closed channel, so receiving from it never blocks.
 var always = func() <-chan struct{} {
 	c := make(chan struct{})
 	close(c)
 	return c
 }()
 
-// due returns a channel that is ready as long as there is a slice to read.
+// due returns a channel for Run's select. It's ready if there are services left to compare, and nil otherwise.
 func (s *tableSweep) due() <-chan struct{} {
 	if len(s.unread) == 0 {
 		return nil
@@ -49,7 +51,8 @@ func (s *tableSweep) due() <-chan struct{} {
 	return always
 }
 
-// sweepSlice compares the next slice of the table. It reports whether an application has to follow.
+// sweepSlice compares the next sliceLen IPVS services with the kernel. It returns true if they differ or can't be read,
+// in which case the caller has to apply the desired state again.
 func (a *Applier) sweepSlice(ctx context.Context) (differs bool) {
 	t := &a.table
 	count := min(sliceLen, len(t.sweep.unread))
@@ -60,7 +63,7 @@ func (a *Applier) sweepSlice(ctx context.Context) (differs bool) {
 	defer stop()
 	live, err := a.host.IPVS().ReadServices(watch, keys)
 	if ctx.Err() != nil {
-		return false // the Applier ends
+		return false // Run is stopping
 	}
 	ops := ipvsctl.Plan(a.last.State.Table.Of(keys), live, a.deletable(a.last))
 	t.sweep.took += watch.Age(time.Now())
@@ -76,7 +79,8 @@ func (a *Applier) sweepSlice(ctx context.Context) (differs bool) {
 	return t.differs
 }
 
-// beginBusy returns the context for one piece of work with the kernel. The Applier is busy until stop is called.
+// beginBusy returns a context for one piece of work with the kernel, which is canceled after Timeout without progress.
+// BusyFor reports on that work until you call stop.
 func (a *Applier) beginBusy(ctx context.Context) (watch *progress.Watch, stop func()) {
 	watch, stopWatch := progress.WithTimeout(ctx, Timeout)
 	a.busy.Store(watch)

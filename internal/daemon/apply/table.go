@@ -14,43 +14,46 @@ import (
 )
 
 const (
-	// DriftEvery is how often the fingerprint of the IPVS table is read. Reading it is much cheaper
-	// than comparing the table.
+	// DriftEvery is how often the Applier reads the IPVS table's fingerprint (a checksum) to detect changes by other
+	// programs. That's much cheaper than comparing the table.
 	DriftEvery = time.Second
-	// costShare limits periodic work to 1/costShare of the time.
+	// costShare limits sweeps and fingerprints to about 1/costShare of the time each, by making the pause after reading
+	// the IPVS table at least costShare times as long as the read took.
 	costShare = 50
-	// maxRepairsShown limits how many repairs a status shows.
+	// maxRepairsShown limits how many IPVS operations Drift.Repairs lists for the status.
 	maxRepairsShown = 10
 )
 
-// Drift describes changes of the IPVS table that another program made and haldir undid.
+// Drift describes the changes that other programs made to the IPVS table and that haldir undid.
 type Drift struct {
-	At    time.Time // of the last repair; zero if there was none since the start
-	Times int       // number of repairs since the start
+	At    time.Time // when the last repair happened; zero if there hasn't been one
+	Times int       // the number of repairs since this process started
 	// Repairs lists the first few operations of the last repair. Operations counts all operations of that repair.
 	Repairs    []string
 	Operations int
 }
 
-// tableState is what the Applier knows about the kernel's IPVS table. It is not a copy of the table:
-// a service is read again before it is changed, and each sweep reads them all.
+// tableState is what the Applier knows about the kernel's IPVS table. It isn't a cached copy of the table, because the
+// Applier reads a service again before changing it, and each sweep reads them all.
 type tableState struct {
-	asDesired bool // the last application left the table in its desired state; false without services
-	changes   int  // number of operations since the start
+	asDesired bool // the last call to setTable fully succeeded; false if there are no services
+	changes   int  // how many IPVS operations this process has attempted
 	// suspect is true if another program may have changed the table since it was last
 	// read. It stays true after a repair, until a comparison finds nothing to repair,
 	// because that program may still be at work.
 	suspect bool
-	// differs is true if a slice of a sweep was not as desired, or could not be read.
+	// differs is true if sweepSlice found services that don't match the desired state, or couldn't read them.
 	differs     bool
 	sweep       tableSweep
-	fingerprint uint64        // as last read; zero if haldir has changed the table since
+	fingerprint uint64        // the table's last checksum; zero if haldir has changed the table since
 	readTook    time.Duration // duration of the last comparison of the whole table
 	drift       Drift
 }
 
-// setTable brings the IPVS table to its desired state. It compares the whole table with the kernel
-// if necessary, else only the services whose desired state has changed.
+// setTable brings the IPVS table to its desired state. Normally it only touches the services whose desired state has
+// changed. It compares the whole table if the last attempt failed, a difference was found, or the set of managed
+// services has changed. If sweep is true, it also compares a small table right away, or starts comparing a large one in
+// slices.
 func (a *Applier) setTable(ctx context.Context, w Work, sweep bool) (ipvsctl.Result, error) {
 	t := &a.table
 	recorded := a.services.current
@@ -60,9 +63,9 @@ func (a *Applier) setTable(ctx context.Context, w Work, sweep bool) (ipvsctl.Res
 		t.suspect = false
 		t.fingerprint = 0
 		t.sweep = tableSweep{}
-		return ipvsctl.Result{}, nil // without services, the kernel need not have ip_vs
+		return ipvsctl.Result{}, nil // don't touch IPVS, which this kernel may not have
 	}
-	// If this fails, continue: the record is for a later process, and clients need the table.
+	// Carry on even if saving fails. The file only matters to a later process, and clients need the table.
 	recordErr := a.services.add(w.Configured)
 	a.mu.Lock()
 	a.owned = func(key ipvsctl.ServiceKey) bool { return w.Configured[key] || recorded[key] }
@@ -103,12 +106,14 @@ func (a *Applier) setTable(ctx context.Context, w Work, sweep bool) (ipvsctl.Res
 	return result, errors.Join(recordErr, err)
 }
 
-// managesSameServices reports whether the Applier may change the same IPVS services for both a and b.
+// managesSameServices reports whether a and b have the same configured IPVS services, and leave the same ones
+// untouched.
 func managesSameServices(a, b Work) bool {
 	return maps.Equal(a.Configured, b.Configured) && maps.Equal(a.State.Untouched, b.State.Untouched)
 }
 
-// reconcileTable compares either the whole table or only the changed services with the kernel, and fixes what differs.
+// reconcileTable compares IPVS services with the kernel and fixes what differs. It covers all of them if whole is true,
+// and otherwise only those whose desired state has changed since the last Work.
 func (a *Applier) reconcileTable(ctx context.Context, w Work, whole bool) (ipvsctl.Result, error) {
 	kernel := ipvsctl.NewReconciler(a.host.IPVS())
 	deletable := a.deletable(w)
@@ -124,14 +129,15 @@ func (a *Applier) reconcileTable(ctx context.Context, w Work, whole bool) (ipvsc
 	return kernel.ReconcileServices(ctx, w.State.Table, keys, deletable)
 }
 
-// deletable returns a function that reports whether a service may be deleted if it is not desired.
+// deletable returns a function that reports whether an IPVS service that isn't desired may be deleted from the kernel.
+// The service must be haldir's, and w must not mark it as untouched.
 func (a *Applier) deletable(w Work) func(ipvsctl.ServiceKey) bool {
 	return func(key ipvsctl.ServiceKey) bool { return a.owned(key) && !w.State.Untouched[key] }
 }
 
-// missingSchedulers returns the configured schedulers that the kernel cannot load, so that a backup can report them
-// before a takeover. If the kernel has no list of modules, as in most containers, only an attempt to use a scheduler
-// shows that it is missing.
+// missingSchedulers returns the configured IPVS schedulers that the kernel has no module for, so that a backup can
+// report them before a takeover. Where the list of modules isn't available, as in most containers, a missing scheduler
+// only shows when a service tries to use it.
 func (a *Applier) missingSchedulers(w Work) (missing []string) {
 	for _, name := range w.Schedulers {
 		if a.schedulers[name] {
@@ -147,15 +153,16 @@ func (a *Applier) missingSchedulers(w Work) (missing []string) {
 	return missing
 }
 
-// Owned returns a function that reports whether an IPVS service belongs to haldir, even if it is not
-// loaded yet. Owned returns nil before the first application.
+// Owned returns a function that reports whether an IPVS service belongs to haldir, even if the service isn't in the
+// kernel yet. It returns nil until the Applier has had any services to manage.
 func (a *Applier) Owned() func(ipvsctl.ServiceKey) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.owned
 }
 
-// noteDrift records operations that undid changes of another program.
+// noteDrift reports that ops undid another program's changes to the IPVS table, in the log, the journal and
+// Outcome.Drift. It also marks the table as suspect, so that it's compared again.
 func (a *Applier) noteDrift(ops []ipvsctl.Op) {
 	t := &a.table
 	now := time.Now()
@@ -167,18 +174,18 @@ func (a *Applier) noteDrift(ops []ipvsctl.Op) {
 	a.log.Warn("undid another program's changes to the IPVS table", "operations", len(ops), "first", ops[0].String())
 }
 
-// summary returns the first operation, and counts the others.
+// summary describes a non-empty list of IPVS operations by naming the first and counting the rest.
 func summary(ops []ipvsctl.Op) string {
 	first, others := ops[0], ops[1:]
 	return phrase.Join(first.String(), phrase.More(len(others)))
 }
 
-// fingerprint is the result of reading the fingerprint of the IPVS table.
+// fingerprint is the result of one call to Host.TableFingerprint, which returns a checksum of the IPVS table.
 type fingerprint struct {
 	sum     uint64
 	err     error
 	took    time.Duration
-	changes int // tableState.changes when the reading began
+	changes int // the value of tableState.changes when the call began
 }
 
 func (a *Applier) readFingerprint(ctx context.Context, changes int) fingerprint {
@@ -187,7 +194,7 @@ func (a *Applier) readFingerprint(ctx context.Context, changes int) fingerprint 
 	return fingerprint{sum: sum, err: err, took: time.Since(began), changes: changes}
 }
 
-// suspicious records a new fingerprint, and reports whether another program may have changed the table.
+// suspicious stores the IPVS table's new checksum, and reports whether another program may have changed the table.
 func (t *tableState) suspicious(f fingerprint) bool {
 	if !t.asDesired || f.changes != t.changes {
 		return false // haldir itself has changed the table in the meantime

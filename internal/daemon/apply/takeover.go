@@ -7,8 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
-// setLinks creates and removes links with a virtual MAC address. New ones stay down until
-// raiseLinks.
+// setLinks creates and removes the interfaces that carry virtual MAC addresses. New ones stay down until raiseLinks.
 func (a *Applier) setLinks(ctx context.Context, w Work, out *Outcome) {
 	if len(w.State.Links) == 0 && !a.mayExist.links {
 		return
@@ -21,7 +20,8 @@ func (a *Applier) setLinks(ctx context.Context, w Work, out *Outcome) {
 	a.mayExist.links = len(w.State.Links) > 0 || failed
 }
 
-// raiseLinks brings the links up. By now the host has everything that it needs to answer for them.
+// raiseLinks brings up the interfaces that carry virtual MAC addresses. Call it only once the host has the VIPs,
+// services and routes that it needs to handle their traffic.
 func (a *Applier) raiseLinks(ctx context.Context, w Work, out *Outcome) {
 	if len(w.State.Links) == 0 || out.LinkErr != nil {
 		return
@@ -32,8 +32,8 @@ func (a *Applier) raiseLinks(ctx context.Context, w Work, out *Outcome) {
 	out.LinkErr = err
 }
 
-// removeAddresses removes the addresses that are no longer desired. It returns the unfinished change, which
-// addAddresses continues.
+// removeAddresses removes the VIPs that are no longer desired. It returns the unfinished change for addAddresses to
+// complete.
 func (a *Applier) removeAddresses(ctx context.Context, w Work, out *Outcome) netif.AddressChange {
 	change, err := a.host.ChangeAddresses(ctx, w.State.Addresses, w.State.Attributes, w.State.Senders)
 	if err == nil {
@@ -43,8 +43,9 @@ func (a *Applier) removeAddresses(ctx context.Context, w Work, out *Outcome) net
 	return change
 }
 
-// addAddresses adds new addresses, and announces them as soon as the host can answer for them: each batch immediately,
-// or all after their routes. Addresses with virtual links are announced when the links are up.
+// addAddresses adds the missing VIPs in batches, and announces them as soon as the host can serve them. Normally that's
+// right after each batch. If the desired state has routes, it's after the new routes have been added. If it has virtual
+// MAC interfaces, announcing is left to the caller, which first brings them up.
 func (a *Applier) addAddresses(ctx context.Context, w Work, change netif.AddressChange, out *Outcome) {
 	hasLinks := len(w.State.Links) > 0
 	hasRouting := !w.State.Routing.Empty()
@@ -73,18 +74,20 @@ func (a *Applier) addAddresses(ctx context.Context, w Work, change netif.Address
 		out.Addresses, out.AddressErr = change.Finish(ctx)
 	}
 	if len(out.Addresses.Reordered) > 0 {
-		a.staleSync.Store(true) // a daemon that has started in the meantime sends from a virtual address
+		a.staleSync.Store(true) // a sync daemon that started before the reordering is sending from a VIP
 	}
 }
 
-// To find our routes, the kernel walks those of all programs. So sweeps spend only 1/routingShare of the time on that,
-// but pause for at most maxRoutingPause. A deleted route is noticed without a sweep.
+// To list haldir's routes, the kernel has to walk every program's routes, which can be slow. Sweeps therefore spend
+// only 1/routingShare of the time on it, but never wait longer than maxRoutingPause between two reads. A deleted route
+// is noticed without a sweep.
 const (
 	routingShare    = 1000
 	maxRoutingPause = time.Minute
 )
 
-// setRouting replaces our routes and rules, and records whether any may exist now.
+// setRouting replaces haldir's routes and routing rules with those in w, and stores the result in out. If w was already
+// applied successfully, it does nothing until routingDue.
 func (a *Applier) setRouting(ctx context.Context, w Work, out *Outcome) {
 	if w.State.Routing.Empty() && !a.mayExist.routes {
 		return

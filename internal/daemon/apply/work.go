@@ -11,46 +11,46 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Work is what the Applier applies to the host.
+// Work is the complete desired state of the host, as passed to Applier.Set.
 type Work struct {
 	State      desired.State
 	Lingering  desired.Lingering
-	Configured map[ipvsctl.ServiceKey]bool // the services in the configuration
+	Configured map[ipvsctl.ServiceKey]bool // the IPVS services in the config, whatever this node's role
 	Sync       []ipvsctl.SyncDaemon
 	Sysctls    []netif.Sysctl
 	Timeouts   ipvsctl.Timeouts
-	Schedulers []string // of all configured services, also on a backup
-	Generation uint64   // grows with each change; zero only before the first change
+	Schedulers []string // the IPVS schedulers of all configured services, even on a backup
+	Generation uint64   // increases with each change; zero means that there's no work yet
 }
 
-// Outcome is the result of the latest application.
+// Outcome is the result of one attempt to apply a Work to the host.
 type Outcome struct {
-	Generation uint64    // of the Work that was applied; zero before the first application
-	At         time.Time // when the application ended
+	Generation uint64    // the Work's generation; zero if nothing has been applied yet
+	At         time.Time // when the attempt finished
 	Links      netif.VirtualLinkResult
 	Addresses  netif.AddressResult
-	// PutBack counts, for each address, how often it was restored within the last minute
-	// because another program had removed it.
+	// PutBack counts how often each VIP was restored within the last minute because another program had removed it.
 	PutBack map[netif.Address]int
 	Routing netif.RoutingResult
-	// RoutingPutBack counts the same for each route and rule.
+	// RoutingPutBack is like PutBack, but for routes and routing rules.
 	RoutingPutBack map[string]int
 	Table          ipvsctl.Result
 	Sync           ipvsctl.SyncResult
-	// Drift is the last change of the IPVS table by another program.
+	// Drift describes the last time that haldir undid another program's changes to the IPVS table.
 	Drift Drift
 	// NoSchedulers lists the schedulers in Work.Schedulers that the kernel cannot load.
 	NoSchedulers []string
-	// These errors report that a kind of object could not be read or changed at all. The
-	// results above list single objects that failed.
+	// Each of these errors means that a whole kind of object couldn't be read or changed. Failures of individual
+	// objects are in the results above.
 	LinkErr, AddressErr, RoutingErr, TableErr, MarkErr, SNATErr, SyncErr, SysctlErr, TimeoutErr error
-	// LingerErr reports that the rules of a linger could not be set or removed.
+	// LingerErr is set if the rules for a linger couldn't be added or removed.
 	LingerErr error
-	// NoTrackErr reports the same for the rules that let invalid packets pass the firewall.
+	// NoTrackErr is set if the notrack rules, which let invalid packets pass the firewall, couldn't be added or
+	// removed.
 	NoTrackErr error
 }
 
-// failedFor reports whether setting up an address, or its link, has failed.
+// failedFor reports whether setting up the target's VIP or its interface failed.
 func (o *Outcome) failedFor(t arp.Target) bool {
 	onLink := func(f *netif.ChangeError) bool { return f.Address.Interface == t.Interface }
 	ofAddress := func(f *netif.ChangeError) bool {
@@ -62,7 +62,8 @@ func (o *Outcome) failedFor(t arp.Target) bool {
 // ok reports whether the host is in its desired state.
 func (o *Outcome) ok() bool { return o.Err() == nil }
 
-// unsupported reports whether everything that failed needs a feature that the kernel lacks.
+// unsupported reports whether there were failures, and all of them were IPVS operations that need a module or a tunnel
+// type that the kernel lacks.
 func (o *Outcome) unsupported() bool {
 	rest := *o // the outcome without the failed operations on the IPVS table
 	rest.Table.Failed = nil
@@ -79,7 +80,7 @@ func (o *Outcome) unsupported() bool {
 	return true
 }
 
-// rulesErr joins the failures of our rules in nftables.
+// rulesErr joins the errors from setting haldir's nftables rules.
 func (o *Outcome) rulesErr() error {
 	return errors.Join(o.MarkErr, o.SNATErr, o.LingerErr, o.NoTrackErr)
 }

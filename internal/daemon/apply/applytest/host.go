@@ -1,4 +1,6 @@
-// Package applytest provides an apply.Host in memory for tests.
+// Package applytest provides an in-memory apply.Host, so that tests can run an Applier or a whole director without
+// privileges. A test sets the exported fields of a [Host] to inject failures and delays, and calls [Host.Did] to check
+// which changes were made and in what order. Hosts that share a [Segment] hear each other's announcements.
 package applytest
 
 import (
@@ -24,11 +26,12 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl/ipvstest"
 )
 
-// Host is a machine in memory. It continues to exist when the processes of its node end.
+// Host is an in-memory apply.Host. Like a real kernel, it keeps its state when the node's processes stop, so a test can
+// start a new director on it.
 type Host struct {
-	release   <-chan struct{} // ChangeAddresses waits until it is closed; nil unless Hang was called
+	release   <-chan struct{} // ChangeAddresses blocks until this is closed; nil unless Hang was called
 	FakeTable *ipvstest.Fake
-	Kernel    Kernel // replaces FakeTable if it is not nil
+	Kernel    Kernel // if not nil, used instead of FakeTable
 	FakeSync  *ipvstest.FakeSync
 	Segment   *Segment
 
@@ -37,7 +40,7 @@ type Host struct {
 
 	Mu sync.Mutex // guards the state of the host
 	Lingering
-	calls        []string // the changes, in order; see Did
+	calls        []string // a description of each change, in order; see Did
 	Present      []netif.PresentAddress
 	VirtualLinks []netif.VirtualLink
 	routing      netif.Routing
@@ -46,34 +49,36 @@ type Host struct {
 	Marks        []fwmark.Rule
 	SNAT         []snat.Rule
 	NoTrack      []notrack.Rule
-	Flushed      chan struct{} // a test sends a value here after changing Marks or SNAT, to simulate another program
+	Flushed      chan struct{} // send on this after changing Marks or SNAT to simulate another program
 	ConnTimeouts ipvsctl.Timeouts
 	Refuse       error // the error that SetSysctls returns
-	// RefuseSome returns the error with which SetSysctls fails after it has set the first parameter.
+	// RefuseSome simulates a partial failure. If it returns an error, SetSysctls sets only the first parameter and
+	// returns that error.
 	RefuseSome func([]netif.Sysctl) error
 	NoMarks    error           // the error that SetMarks returns if it is given any rules
 	NoSNAT     error           // the error that SetSNAT and TrySNAT return if they are given any rules
 	NoRoutes   error           // the error with which adding any route fails
 	NoModules  map[string]bool // the kernel modules that Module reports as absent
-	// NoAddress returns the error with which adding an address fails. If NoAddress is nil, all addresses are added.
+	// NoAddress, if not nil, is called for each desired VIP. If it returns an error, adding that VIP fails.
 	NoAddress func(netif.Address) error
-	// AddTakes is how long the host needs before it adds the first address.
+	// AddTakes is how long it takes to add VIPs while the host has no addresses at all.
 	AddTakes time.Duration
-	// EarlyPaused is the last argument of PauseEarly.
+	// EarlyPaused is the value that was last passed to PauseEarly.
 	EarlyPaused bool
-	// FirewallStarted is closed to start a firewall. If it is nil, the host never has one.
+	// FirewallStarted is a channel that a test closes to simulate starting a firewall. If it's nil, the host never has
+	// one.
 	FirewallStarted chan struct{}
 	// HeardOn and AskedOn record the interfaces for which Claims and Claimants were called.
 	HeardOn, AskedOn map[string]bool
 }
 
-// Kernel is the IPVS table of a real kernel.
+// Kernel is a real kernel's IPVS table, for tests that use one instead of Host.FakeTable.
 type Kernel interface {
 	ipvsctl.Handle
 	Fingerprint() (uint64, error)
 }
 
-// NewHost returns a host without addresses, services and links.
+// NewHost returns a Host with no addresses, IPVS services or interfaces, on a Segment of its own.
 func NewHost() *Host {
 	return &Host{
 		FakeTable: ipvstest.NewFake(),
@@ -92,10 +97,10 @@ func (h *Host) ipvs() ipvsctl.Handle {
 	return h.FakeTable
 }
 
-// IPVS returns a handle that records changes to the table and to the synchronisation daemons.
+// IPVS returns a handle that records changes to the IPVS table and the sync daemons for Did.
 func (h *Host) IPVS() IPVS { return &ipvs{Handle: h.ipvs(), FakeSync: h.FakeSync, Host: h} }
 
-// RouteTo implements apply.Host. No address is behind a router.
+// RouteTo implements apply.Host. It returns an empty route, so no address appears to be behind a router.
 func (h *Host) RouteTo(context.Context, netip.Addr) (netif.Route, error) { return netif.Route{}, nil }
 
 // Counters implements apply.Host.
@@ -153,7 +158,7 @@ func (h *Host) recordLocked(format string, args ...any) {
 	h.calls = append(h.calls, fmt.Sprintf(format, args...))
 }
 
-// Did returns the changes since the last call of Did.
+// Did returns a line of text for each change made to the host since the last call to Did, in order.
 func (h *Host) Did() []string {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
@@ -162,7 +167,8 @@ func (h *Host) Did() []string {
 	return calls
 }
 
-// Hang makes ChangeAddresses block until the channel release is closed, even if the context of the call ends.
+// Hang simulates a hung kernel. It makes ChangeAddresses block until release is closed, even if the call's context is
+// done.
 func (h *Host) Hang(release <-chan struct{}) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
@@ -202,7 +208,7 @@ func (c *addressChange) Remove(context.Context) error {
 	return nil
 }
 
-// delay returns how long Add waits.
+// delay returns how long Add should sleep: Host.AddTakes if the host is about to get its first address, or else zero.
 func (c *addressChange) delay() time.Duration {
 	h := c.host
 	h.Mu.Lock()
@@ -314,7 +320,7 @@ func (h *Host) Links(context.Context) ([]netif.Link, error) {
 	return links, nil
 }
 
-// AddRouting leaves everything to SetRouting.
+// AddRouting implements apply.Host. It adds nothing, which leaves all routes to SetRouting.
 func (h *Host) AddRouting(context.Context, netif.Routing) (added []string, all bool) {
 	return nil, false
 }
@@ -359,7 +365,7 @@ func (h *Host) TableFingerprint(ctx context.Context) (uint64, error) {
 	table := live.Table()
 	for _, s := range table {
 		for i := range s.Dests {
-			// The kernel's fingerprint does not cover the limits.
+			// The kernel's fingerprint doesn't cover the connection limits.
 			s.Dests[i].Upper = 0
 			s.Dests[i].Lower = 0
 		}
@@ -474,10 +480,11 @@ func (h *Host) Run(ctx context.Context, _ func(netif.Event)) error {
 	return nil
 }
 
-// ErrTest is an error for tests to return.
+// ErrTest is a generic error for tests that inject a failure.
 var ErrTest = errors.New("refused by the test")
 
-// Meddle changes the table as another program would.
+// Meddle changes the host's fake IPVS table as another program would, without recording it for Did. It fails the test
+// if an operation fails.
 func Meddle(t *testing.T, h *Host, ops ...ipvsctl.Op) {
 	t.Helper()
 	errs := h.FakeTable.Apply(t.Context(), ops)
@@ -516,5 +523,5 @@ func (h *Host) WatchSysctl(ctx context.Context, _ string, _ func()) error {
 	return nil
 }
 
-// Buckets returns the kernel's usual size.
+// Buckets returns the usual size of the kernel's IPVS connection hash table.
 func (h *Host) Buckets(context.Context) (uint32, error) { return 4096, nil }

@@ -11,7 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Lingering is the part of a Host that concerns TCP connections. Host.Mu guards it.
+// Lingering holds a Host's linger rules and TCP sockets. Host.Mu guards it.
 type Lingering struct {
 	Relays   []relay.Relay
 	Hidden   []relay.Hidden
@@ -27,6 +27,7 @@ func (h *Host) SetHidden(_ context.Context, hidden []relay.Hidden) (bool, error)
 	return setList(h, &h.Hidden, hidden, "hidden addresses")
 }
 
+// setList implements SetRelays and SetHidden by storing want in list. It only reports a change if the length differs.
 func setList[T any](h *Host, list *[]T, want []T, what string) (changed bool, err error) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()

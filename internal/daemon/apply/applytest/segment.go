@@ -11,7 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 )
 
-// QuickAgain is the time between an announcement and its repetition.
+// QuickAgain is how long a Host waits before it repeats an announcement whose arp.Schedule has Quick rounds.
 const QuickAgain = 20 * time.Millisecond
 
 func (h *Host) Announce(targets map[arp.Target]arp.Schedule, again bool) {
@@ -40,7 +40,7 @@ func (h *Host) Announced(context.Context) (map[arp.Target]arp.TargetStatus, erro
 	return out, nil
 }
 
-// Claims reports the announcements of the other hosts on the segment.
+// Claims passes the other hosts' announcements on the Segment to sink, if held returns true for their address.
 func (h *Host) Claims(ctx context.Context, ifname string, held func(netip.Addr) bool, sink func(arp.Claim)) error {
 	h.Mu.Lock()
 	h.HeardOn[ifname] = true
@@ -65,7 +65,8 @@ func (h *Host) PauseEarly(paused bool) {
 	h.EarlyPaused = paused
 }
 
-// WatchFirewallAbsence follows FirewallStarted.
+// WatchFirewallAbsence calls absent unless FirewallStarted is closed already, and returns once it's closed or ctx is
+// done.
 func (h *Host) WatchFirewallAbsence(ctx context.Context, _ <-chan struct{}, absent func()) {
 	select {
 	case <-h.FirewallStarted:
@@ -79,7 +80,8 @@ func (h *Host) WatchFirewallAbsence(ctx context.Context, _ <-chan struct{}, abse
 	}
 }
 
-// Claimants returns the other hosts on the segment that have the addresses.
+// Claimants returns a made-up MAC address for each of the addresses that another host on the Segment holds. It only
+// finds hosts that have called Claims.
 func (h *Host) Claimants(
 	_ context.Context, ifname string, addresses []netip.Addr, _ time.Duration,
 ) (map[netip.Addr]string, error) {
@@ -99,11 +101,11 @@ func (h *Host) Claimants(
 	return claimants, nil
 }
 
-// Segment carries announcements between fake hosts.
+// Segment is a fake Ethernet segment that carries announcements between the Hosts that share it.
 type Segment struct {
 	// QueryTakes is how long Host.Claimants takes.
 	QueryTakes time.Duration
-	// Tap, if it is not nil, gets each announcement. It must not call methods of a Host.
+	// Tap, if not nil, is called with every announcement, even a lost one. It must not call a Host's methods.
 	Tap func(from *Host, c arp.Claim)
 	// Loses, if it is not nil, reports whether an announcement is lost. It must not call methods of a Host.
 	Loses func(from *Host) bool
@@ -122,7 +124,7 @@ func (s *Segment) listen(h *Host) <-chan arp.Claim {
 	return s.listeners[h]
 }
 
-// others returns the listeners of all hosts but one.
+// others returns the channels of all hosts that have called Claims, apart from except.
 func (s *Segment) others(except *Host) map[*Host]chan arp.Claim {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -131,7 +133,7 @@ func (s *Segment) others(except *Host) map[*Host]chan arp.Claim {
 	return others
 }
 
-// Announce sends a claim to all other hosts.
+// Announce delivers an announcement to the other hosts on the segment, unless Loses drops it.
 func (s *Segment) Announce(from *Host, c arp.Claim) {
 	if s.Tap != nil {
 		s.Tap(from, c)
@@ -142,7 +144,7 @@ func (s *Segment) Announce(from *Host, c arp.Claim) {
 	for _, heard := range s.others(from) {
 		select {
 		case heard <- c:
-		default: // the listener has ended
+		default: // the buffer is full, as it is once a listener has stopped
 		}
 	}
 }
