@@ -13,25 +13,25 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 )
 
-// place is a position on the way of a packet through netfilter.
+// place is a point on a packet's path through netfilter at which a chain can be attached.
 type place struct {
 	hook     nftables.ChainHook
 	priority nftables.ChainPriority
 }
 
-// The places at which the old master counts the segments for a hidden address.
+// The places at which the old master counts the segments for a hidden VIP.
 var (
 	beforeDNAT = place{unix.NF_INET_PRE_ROUTING, *nftables.ChainPriorityNATDest - 1}
 	afterDNAT  = place{unix.NF_INET_PRE_ROUTING, *nftables.ChainPriorityNATDest + 1}
-	// atInput is after the test of rp_filter, and before the firewall.
+	// atInput comes after the rp_filter check and before the firewall's input chain.
 	atInput = place{unix.NF_INET_LOCAL_IN, *nftables.ChainPriorityRaw}
 )
 
-// counterChain counts the segments for a hidden address at one place:
+// counterChain is an nftables chain that counts the TCP segments for a hidden VIP at one place in netfilter:
 //
 //	iifname IN ip daddr ADDRESS meta l4proto tcp counter
 type counterChain struct {
-	// The fields are exported, so that chainName prints the text of the address.
+	// The fields are exported because chainName hashes what fmt prints, and fmt only calls String on exported fields.
 	Address netip.Addr
 	In      string
 	At      place
@@ -57,8 +57,8 @@ func (c counterChain) read() (uint64, error) {
 	return readCounter(nft.ChainID{Family: nftables.TableFamilyINet, Table: HiddenTable, Name: chainName(c)})
 }
 
-// Received returns how many segments for a hidden address this host has accepted on the interface Hidden.In: for
-// itself, or for destination NAT. Segments that arrive during the call can make the number too low.
+// Received returns how many TCP segments for a hidden VIP this host has accepted on the interface h.In, either for
+// local delivery or for destination NAT. Segments that arrive during the call can make the result too low.
 func Received(h Hidden) (uint64, error) {
 	// Read in the order of the hooks. Otherwise a segment that arrives in between would count as translated.
 	all, errAll := h.counterAt(beforeDNAT).read()
@@ -67,11 +67,13 @@ func Received(h Hidden) (uint64, error) {
 	if err := errors.Join(errAll, errUntranslated, errLocal); err != nil {
 		return 0, err
 	}
+	// Destination NAT replaces the VIP, so the second counter doesn't see the translated segments.
 	translated := all - min(all, untranslated)
 	return local + translated, nil
 }
 
-// Relayed returns how many segments for its address a relay has passed on.
+// Relayed returns how many TCP segments addressed to the VIP this host has relayed to the old master. It doesn't count
+// the replies of NAT real servers.
 func Relayed(r Relay) (uint64, error) {
 	ingress := nft.ChainID{Family: nftables.TableFamilyNetdev, Table: RelayTable, Name: ingressChainName(r)}
 	unrecorded, err := readCounter(ingress)
@@ -83,7 +85,7 @@ func Relayed(r Relay) (uint64, error) {
 	return unrecorded + unknown, err
 }
 
-// readCounter returns the sum of the packets of all counters in a chain.
+// readCounter returns the total packet count of all counters in a chain, or ErrNoCounter if it has none.
 func readCounter(chain nft.ChainID) (packets uint64, err error) {
 	rules, err := nft.Rules(chain)
 	if err != nil {

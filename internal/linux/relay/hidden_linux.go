@@ -14,18 +14,20 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// requestPolicy is what becomes of an ARP request that has a hidden address as its sender.
+// requestPolicy says what happens to an outgoing ARP request whose sender address is a hidden VIP.
 type requestPolicy uint8
 
 const (
-	// probeRequests makes it a probe (RFC 5227), which gets an answer, and from which neighbours learn nothing.
+	// probeRequests zeroes the sender address, which turns the ARP request into a probe (RFC 5227). Neighbors answer a
+	// probe but don't learn anything from it.
 	probeRequests requestPolicy = iota
-	// dropRequests changes no packet; see ErrForbidden. The host then reaches only the neighbours that it knows,
-	// which is enough to send resets, but not to linger.
+	// dropRequests drops the ARP request, for kernels that don't let us modify packets; see ErrForbidden. The host can
+	// then only reach neighbors that it already knows, which is enough to send resets but not to linger.
 	dropRequests
 )
 
-// Hide replaces the hidden addresses in one transaction, and reports whether that changed anything.
+// Hide replaces the rules for hidden VIPs with those for want, in one nftables transaction. It reports whether anything
+// changed.
 func Hide(ctx context.Context, want []Hidden) (changed bool, err error) {
 	want, err = spareRealServer(want)
 	if err != nil {
@@ -33,6 +35,7 @@ func Hide(ctx context.Context, want []Hidden) (changed bool, err error) {
 	}
 	arp, inet := hiddenTables(want, probeRequests)
 	changed, err = syncTables(ctx, arp, inet)
+	// If no VIP expects relayed segments, the weaker rules that modify no packets are good enough; see dropRequests.
 	receives := slices.ContainsFunc(want, func(h Hidden) bool { return h.In != "" })
 	if !receives && isForbidden(err) {
 		arp, inet = hiddenTables(want, dropRequests)
@@ -44,8 +47,9 @@ func Hide(ctx context.Context, want []Hidden) (changed bool, err error) {
 	return changed, nil
 }
 
-// spareRealServer returns the hidden addresses without the Services of those that another interface has, because this
-// host is then also a real server.
+// spareRealServer returns all, but with Services cleared for each VIP that's also on an interface other than
+// Hidden.Interface. This host is then a real server for that VIP as well, so packets for its services must not be
+// dropped.
 func spareRealServer(all []Hidden) ([]Hidden, error) {
 	hasServices := func(h Hidden) bool { return len(h.Services) > 0 }
 	if !slices.ContainsFunc(all, hasServices) {
@@ -70,7 +74,8 @@ func spareRealServer(all []Hidden) ([]Hidden, error) {
 	}), nil
 }
 
-// hiddenTables returns the tables for some hidden addresses.
+// hiddenTables returns the nftables tables for the hidden VIPs. The arp table keeps them out of ARP, and the inet table
+// drops and counts their packets.
 func hiddenTables(all []Hidden, requests requestPolicy) (arp, inet nft.Table) {
 	arp = nft.Table{Family: nftables.TableFamilyARP, Name: HiddenTable}
 	inet = nft.Table{Family: nftables.TableFamilyINet, Name: HiddenTable}
@@ -90,7 +95,8 @@ func hiddenTables(all []Hidden, requests requestPolicy) (arp, inet nft.Table) {
 	return arp, inet
 }
 
-// silenceChain drops the kernel's ARP replies for an address.
+// silenceChain returns the chain that drops the kernel's ARP replies for a hidden VIP. ARP requests sent from the VIP
+// are rewritten or dropped, depending on requests.
 func (h Hidden) silenceChain(requests requestPolicy) nft.Chain {
 	const (
 		arpOutput = 1 // NF_ARP_OUT
@@ -121,7 +127,8 @@ func (h Hidden) silenceChain(requests requestPolicy) nft.Chain {
 	}
 }
 
-// dropChain drops packets for the ports of an address's services, unless IPVS or NAT has taken them.
+// dropChain returns the chain that drops packets for the ports in h.Services, unless IPVS or NAT has already taken
+// them.
 func (h Hidden) dropChain() nft.Chain {
 	const afterIPVS = 200
 	drop := func(r PortRange) nft.Rule {

@@ -13,17 +13,17 @@ func verdict(kind expr.VerdictKind) []expr.Any { return []expr.Any{&expr.Verdict
 
 func counter() []expr.Any { return []expr.Any{&expr.Counter{}} }
 
-// meta compares a property of the packet.
+// meta returns the nftables expressions that compare a packet's metadata, such as its input interface, with value.
 func meta(key expr.MetaKey, op expr.CmpOp, value ...byte) []expr.Any {
 	return []expr.Any{&expr.Meta{Key: key, Register: 1}, &expr.Cmp{Op: op, Register: 1, Data: value}}
 }
 
-// load copies bytes of a header into a register.
+// load returns the nftables expression that copies bytes from a packet header into a register.
 func load(register uint32, header expr.PayloadBase, offset, length uint32) *expr.Payload {
 	return &expr.Payload{DestRegister: register, Base: header, Offset: offset, Len: length}
 }
 
-// store overwrites bytes of a header that has no checksum.
+// store returns the nftables expressions that overwrite bytes in a packet header. They don't update any checksum.
 func store(header expr.PayloadBase, offset uint32, data []byte) []expr.Any {
 	return []expr.Any{
 		&expr.Immediate{Register: 1, Data: data},
@@ -37,7 +37,7 @@ func store(header expr.PayloadBase, offset uint32, data []byte) []expr.Any {
 	}
 }
 
-// The offsets in the header of TCP. UDP and SCTP have their ports in the same places.
+// Offsets in the TCP header. UDP and SCTP have their ports in the same places.
 const (
 	sourcePortAt      = 0
 	destinationPortAt = 2
@@ -55,7 +55,7 @@ func ports(offset uint32, r PortRange) []expr.Any {
 	}
 }
 
-// interfaceName returns a name in the form in which the kernel compares it.
+// interfaceName pads an interface name with zeros to IFNAMSIZ, which is the form that nftables compares.
 func interfaceName(name string) []byte {
 	padded := make([]byte, unix.IFNAMSIZ)
 	copy(padded, name)

@@ -15,14 +15,17 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
-// chainName returns a name that differs for each value.
+// chainName derives an nftables chain name from a hash of value's text, so the same value gives the same name in every
+// process.
 func chainName(value any) string {
 	sum := fnv.New64a()
 	_, _ = fmt.Fprint(sum, value)
 	return fmt.Sprintf("address-%016x", sum.Sum64())
 }
 
-// syncTables brings tables into the kernel. It does not load nftables only to find that there is nothing to remove.
+// syncTables makes the kernel's nftables tables match the given ones, and reports whether anything changed. If they're
+// all empty and nftables isn't loaded, it does nothing, so that the module isn't loaded just to find that there's
+// nothing to remove.
 func syncTables(ctx context.Context, tables ...nft.Table) (changed bool, err error) {
 	hasChains := func(t nft.Table) bool { return len(t.Chains) > 0 }
 	if !slices.ContainsFunc(tables, hasChains) && !netif.NftablesLoaded() {
@@ -31,14 +34,14 @@ func syncTables(ctx context.Context, tables ...nft.Table) (changed bool, err err
 	return nft.Sync(ctx, tables...)
 }
 
-// The addresses in rules that are only tried.
+// Documentation addresses that stand in for a VIP in trial rules, which never take effect.
 var (
 	example  = netip.AddrFrom4([4]byte{192, 0, 2, 1})
 	example6 = netip.MustParseAddr("2001:db8::1")
 )
 
-// Try returns an error if this kernel lacks something that a linger needs. It changes no rules, but the kernel loads the
-// modules for them.
+// Try returns an error if this kernel lacks something that a linger needs. It doesn't change any rules, but it does
+// make the kernel load the modules for them.
 func Try() error {
 	if _, err := tcpconn.List(nil); err != nil {
 		return err
@@ -58,7 +61,8 @@ func Try() error {
 	return nil
 }
 
-// loadIPVSModules tries the rules that relay for IPVS in one family. Failure is fine, since not every linger needs them.
+// loadIPVSModules makes the kernel load the modules for relaying IPVS connections in the address's IP family, by trying
+// such rules. It ignores failures, since not every linger needs those rules.
 func loadIPVSModules(address netip.Addr, ports Ports) {
 	chain, err := newRelayChain(Relay{Address: address, In: "lo", Out: "lo", IPVS: Unknown{Via: address, Ports: ports}})
 	if err == nil {
@@ -66,7 +70,8 @@ func loadIPVSModules(address netip.Addr, ports Ports) {
 	}
 }
 
-// isForbidden reports whether an error of nftables has the cause of ErrForbidden.
+// isForbidden reports whether an nftables error means that this process may set rules, but not rules that modify
+// packets; see ErrForbidden. To tell that from having no permission at all, it tries rules that modify nothing.
 func isForbidden(err error) bool {
 	if !errors.Is(err, fs.ErrPermission) {
 		return false
@@ -74,7 +79,8 @@ func isForbidden(err error) bool {
 	return nft.Try(hiddenTables([]Hidden{{Address: example}}, dropRequests)) == nil
 }
 
-// explain adds the cause if the kernel lacks or forbids a feature.
+// explain adds the cause and a remedy to an nftables error if the kernel lacks or forbids a feature. It returns other
+// errors unchanged.
 func explain(err error) error {
 	if isForbidden(err) {
 		return ErrForbidden
