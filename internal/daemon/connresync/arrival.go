@@ -15,11 +15,14 @@ import (
 )
 
 const (
-	// lastingAge is the age at which a flow is no longer short, and the other node has had time to learn it.
+	// lastingAge is the age at which a connection counts as long-lived. By then, the sync has had time to deliver it to
+	// the other node.
 	lastingAge = 20 * time.Second
-	// missingTime is how long another node has to lack the lasting flows. That covers its start, and the copy after it.
+	// missingTime is how long another node must go without this node's long-lived connections before it's reported.
+	// That allows time for the node to start and receive a copy of the table.
 	missingTime = 20 * time.Second
-	// maxFollowed limits the flows that a Census follows. Short ones make room, so the lasting ones remain.
+	// maxFollowed limits how many connections a Census tracks. Short-lived ones free their slots as they end, so the
+	// long-lived ones accumulate.
 	maxFollowed = 256
 )
 
@@ -28,32 +31,36 @@ type flowKey struct {
 	client, virtual netip.AddrPort
 }
 
-// flow is what the first reading of an entry has shown.
+// flow records when a Census first saw a connection, and when the connection's entry was due to expire at that point.
 type flow struct{ seen, expires time.Time }
 
-// Census finds lasting flows by comparing readings of the connection table. The zero value precedes the first reading.
+// Census finds out whether this node has long-lived IPVS connections, by comparing successive readings of the
+// connection table. Start with the zero value. For each reading, call Next and then Add with every entry.
 type Census struct {
+	// Lasting is the result of the current reading.
 	Lasting Lasting
 
-	at              time.Time
-	before, present map[flowKey]flow
-	room            int // for flows that the previous reading lacks
+	at              time.Time        // when the current reading started
+	before, present map[flowKey]flow // the connections tracked in the previous and the current reading
+	room            int              // how many more new connections this reading may start tracking
 }
 
-// Lasting is what a Census has found.
+// Lasting says which kinds of long-lived IPVS connections a Census has found on this node.
 type Lasting struct {
-	// Any is true if a TCP connection has stayed open for a while, or a UDP flow has stayed in use.
+	// Any is true if a TCP connection has stayed open, or a UDP flow has stayed in use, for at least lastingAge.
 	Any bool
-	// Own is true if such a TCP connection began on this node, so that another node can only have learned it.
+	// Own is true if one of those is a TCP connection that started on this node. Another node can only know it through
+	// the connection sync.
 	Own bool
 }
 
-// Next returns the census for the next reading.
+// Next starts a new reading of the connection table. It returns a Census with an empty result that remembers the
+// connections from c's reading.
 func (c Census) Next(now time.Time) Census {
 	return Census{at: now, before: c.present, present: make(map[flowKey]flow), room: maxFollowed - len(c.present)}
 }
 
-// Add adds an entry of the reading.
+// Add processes one entry from the current reading of the connection table, and updates c.Lasting.
 func (c *Census) Add(entry ipvsctl.Connection) {
 	if !connsync.IsFlow(entry) {
 		return
@@ -69,7 +76,9 @@ func (c *Census) Add(entry ipvsctl.Connection) {
 		return
 	}
 	udp := entry.Protocol == ipvsctl.UDP
-	inUse := !udp || expires.Sub(first.expires) >= lastingAge/2 // the entry of one datagram also stays for minutes
+	// Even a single datagram leaves a UDP entry behind for minutes, so a flow only counts as in use if later traffic
+	// has pushed back its expiry.
+	inUse := !udp || expires.Sub(first.expires) >= lastingAge/2
 	if c.at.Sub(first.seen) >= lastingAge {
 		if !inUse {
 			return
@@ -80,16 +89,18 @@ func (c *Census) Add(entry ipvsctl.Connection) {
 	c.present[key] = first
 }
 
-// Arrival finds the nodes that the connection sync does not reach. Nothing acknowledges its messages, so it compares
-// the lasting flows of a master with the counts of the other nodes. It is immutable.
+// Arrival detects the nodes that the IPVS connection sync isn't reaching. Sync messages aren't acknowledged, so it
+// looks for nodes that report no learned connections although this node is master and has long-lived ones. It's
+// immutable, so Advance returns a new Arrival.
 type Arrival struct {
-	// Missing lists the names of these nodes.
+	// Missing lists the names of the nodes that the sync isn't reaching.
 	Missing []string
 
-	lacking map[string]time.Time // by peermsg.Message.RunID: since when the node has lacked the flows
+	lacking map[string]time.Time // since when each node has lacked the connections, by peermsg.Message.RunID
 }
 
-// Advance returns the state after a reading of this node's table.
+// Advance compares the result of a Census on this node with the connection counts that the other nodes report, and
+// returns the new Arrival.
 func (a Arrival) Advance(v nodeview.View, lasting Lasting) Arrival {
 	holds := slices.ContainsFunc(slices.Collect(maps.Values(v.Roles)), desired.Role.Holds)
 	if !holds || !lasting.Any {
@@ -110,8 +121,9 @@ func (a Arrival) Advance(v nodeview.View, lasting Lasting) Arrival {
 	return next
 }
 
-// lackedBy reports whether a node with these counts is sure to lack the flows. A previous master counts the flows that
-// began there as its own.
+// lackedBy reports whether another node's connection counts prove that it doesn't have this node's long-lived
+// connections. Having learned none isn't always proof, because an old master counts the connections that started there
+// as its own.
 func (l Lasting) lackedBy(theirs *peermsg.Connections) bool {
 	if theirs == nil || theirs.More || theirs.Learned > 0 {
 		return false

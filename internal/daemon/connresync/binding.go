@@ -14,36 +14,41 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Binding is one copy of the learned entries to this node. It assigns each to its real server.
+// Binding selects the IPVS connections that a new master sends to its own kernel, so that the kernel attaches each
+// connection learned through the sync to its real server. Use a new Binding for each such copy.
 //
-// A backup has no real servers, so it keeps the entries of a server that leaves the pool, and the kernel would use them
-// for as long as packets arrive. No request deletes an entry. So the copy moves such a flow to a server of the pool.
+// A backup has no real servers in its IPVS table, so it keeps the connections of a server that leaves the pool. After a
+// takeover, the kernel would go on using them for as long as packets arrive. IPVS has no way to delete a connection, so
+// the Binding moves it to a server that's in the pool instead.
 type Binding struct {
-	// Unsettled is true if the copy has left a flow with a server that is not in the table.
+	// Unsettled is true if Select has left a connection with a real server that isn't in the IPVS table, so the copy
+	// should be repeated later.
 	Unsettled bool
 
 	selection Selection
-	pools     map[ipvsctl.ServiceKey]pool // of the services whose addresses this node holds
+	pools     map[ipvsctl.ServiceKey]pool // for the services whose VIPs this node holds
 }
 
-// membership is the relation of a real server to the pool of a listener.
+// membership says whether a real server is in a service's IPVS table, and if not, why. The order of the values matters
+// to pool.membershipOf.
 type membership uint8
 
 const (
-	removed   membership = iota // by a reload, or as a sorry server; the previous master may have been draining it
-	unchecked                   // it has no verdict yet
-	failed                      // or disabled
-	loaded                      // the table has it, perhaps with weight 0
+	removed   membership = iota // removed by a reload, or a former sorry server; the old master may be draining it
+	unchecked                   // configured, but has no health check result yet
+	failed                      // configured, but failed or disabled
+	loaded                      // in the IPVS table, possibly with weight 0
 )
 
-// pool has the real servers of a listener.
+// pool describes the real servers of one IPVS service.
 type pool struct {
-	servers map[ipvsctl.DestKey]membership
-	dests   []ipvsctl.Dest
-	drained bool // a drain that began before the takeover is over
+	servers map[ipvsctl.DestKey]membership // a server that isn't listed counts as removed
+	dests   []ipvsctl.Dest                 // the real servers in the desired IPVS table
+	drained bool                           // enough time has passed since the takeover for any earlier drain to be over
 }
 
-// Bind returns the copy for a selection. The table is the desired one, which the kernel must have.
+// Bind returns a Binding for the selected services. The table is the desired IPVS table, and must already have been
+// applied to the kernel.
 func (s Selection) Bind(v nodeview.View, table ipvsctl.Table) *Binding {
 	b := &Binding{selection: s, pools: make(map[ipvsctl.ServiceKey]pool)}
 	dests := make(map[ipvsctl.ServiceKey][]ipvsctl.Dest, len(table))
@@ -77,7 +82,9 @@ func (s Selection) Bind(v nodeview.View, table ipvsctl.Table) *Binding {
 	return b
 }
 
-// Select implements connsync.Copy.Select.
+// Select implements connsync.Copy.Select. It picks the connections that were learned through the sync. If a
+// connection's real server has failed, or was removed and has had time to drain, Select sets MoveTo to a server in the
+// pool.
 func (b *Binding) Select(c ipvsctl.Connection) (connsync.Service, bool) {
 	l, found := b.selection.copied(c)
 	if !found || !c.Learned {
@@ -97,13 +104,16 @@ func (b *Binding) Select(c ipvsctl.Connection) (connsync.Service, bool) {
 	return l.Service, true
 }
 
+// membershipOf looks up a connection's real server, which may be configured with or without a port. If both forms
+// exist, the higher membership wins.
 func (p pool) membershipOf(server netip.AddrPort) membership {
 	withPort := ipvsctl.DestKey{Address: server.Addr(), Port: server.Port()}
 	forAllPorts := ipvsctl.DestKey{Address: server.Addr()}
 	return max(p.servers[withPort], p.servers[forAllPorts])
 }
 
-// choose returns a server for a flow, by the weights and the address of the client. It is zero if there is none.
+// choose picks a new real server for a connection by hashing the client's address, in proportion to the servers'
+// weights. It returns the zero value if no server is usable.
 func (p pool) choose(c ipvsctl.Connection) netip.AddrPort {
 	usable := slicesx.Filter(p.dests, func(d ipvsctl.Dest) bool {
 		address := d.Key.Address

@@ -1,5 +1,21 @@
-// Package connresync decides when a node copies its whole table of IPVS connections, and which entries. It also
-// notices if they do not arrive. It needs no message of its own, so the other node may run any release.
+// Package connresync fills the gaps in the kernel's IPVS connection sync. The kernel's sync daemons only send a
+// connection when one of its packets passes, so a node that starts later never learns about idle connections, and a
+// takeover would break them. Haldir therefore sends the whole connection table itself from time to time, which this
+// package calls a copy. Package connsync writes the messages.
+//
+// This package only decides, and the director process does the work:
+//
+//   - [Schedule] decides when to make a copy, and [Selection] decides which entries it includes.
+//   - After a takeover, a node also sends a copy to its own kernel. That attaches the connections it learned as a
+//     backup to its real servers; see [Binding].
+//   - [Census] and [Arrival] detect when the sync doesn't reach another node at all.
+//
+// An entry is a line in the IPVS connection table, and it's "learned" if it came from another node through the sync. A
+// flow is an entry for an established connection or for UDP traffic. A template is an entry that ties a client to a
+// real server for persistence.
+//
+// All of this relies on the nodes' regular status messages and needs none of its own, so the other node may run any
+// release.
 package connresync
 
 import (
@@ -11,38 +27,42 @@ import (
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
-// settleTime is how long the kernel of another node gets to follow its message: to start its daemons, to add its real
-// servers, or to delete the entries of the services that it has removed, which takes a second.
+// settleTime is how long to wait after another node reports a change before sending it the connection table. Its kernel
+// needs that time to start the sync daemons, add real servers, or delete the connections of removed services, which
+// takes a second.
 const settleTime = 2 * time.Second
 
-// Schedule decides when IPVS connections are copied again, because a node may have missed some. It is immutable.
+// Schedule decides when to send the whole IPVS connection table, either to other nodes that may have missed connections
+// or to this node's own kernel after a takeover. It's immutable, so its methods return a new Schedule.
 type Schedule struct {
-	// Due is when the other nodes get the next copy. Zero means that they have missed nothing.
+	// Due is when to send the connection table to the other nodes. It's zero if no copy is scheduled.
 	Due time.Time
 
-	receivers map[string]receiver // by peermsg.Message.RunID
-	masters   int                 // of how many routers this node is master
+	receivers map[string]receiver // the other nodes, by peermsg.Message.RunID
+	masters   int                 // for how many virtual routers and anycast blocks this node holds the VIPs
 
-	bindDue   time.Time     // when the copy for this node is repeated; zero means never
-	bindPause time.Duration // before that repetition; zero until the first copy after a takeover has ended
+	bindDue   time.Time     // when to repeat the copy to this node's own kernel; zero for never
+	bindPause time.Duration // the delay before that repeat; zero until the first copy after a takeover has finished
 }
 
-// receiver is the state of another node, as far as its table depends on it.
+// receiver is what another node last reported about the things that affect its IPVS connection table. A change can mean
+// that it needs the table again.
 type receiver struct {
-	checked bool // it knows its real servers
-	serving int  // for how many routers and lingers it needs its services
+	checked bool // the node has health check results for all of its services
+	serving int  // how many of its virtual routers and lingers need IPVS services in its kernel
 }
 
-// Work is the copies that have to begin now.
+// Work says which copies of the IPVS connection table the caller has to start now.
 type Work struct {
-	// Send is a copy for the other nodes.
+	// Send asks for the table to be sent to the other nodes.
 	Send bool
-	// Bind is a copy for this node, which has taken over. Its real servers do not count the connections that it learned
-	// before it had the servers.
+	// Bind asks for the learned connections to be sent to this node's own kernel after a takeover. Until then, the real
+	// servers' counts leave out the connections that the node learned before it had those servers.
 	Bind bool
 }
 
-// Advance returns the next schedule, and the work that is due.
+// Advance updates the schedule from this node's roles and the other nodes' messages. It returns the new schedule and
+// the copies to start now.
 func (s Schedule) Advance(v nodeview.View) (Schedule, Work) {
 	if v.Config.Sync == nil {
 		return Schedule{}, Work{}
@@ -58,6 +78,8 @@ func (s Schedule) Advance(v nodeview.View) (Schedule, Work) {
 		before, known := s.receivers[p.RunID]
 		hasLoaded := now.checked && !before.checked
 		hasUnloaded := now.serving < before.serving
+		// A node needs the table if it has just started or been heard again, if it has finished checking its real
+		// servers, or if it has stopped serving a VIP, because removing services deletes their connections.
 		if !known || hasLoaded || hasUnloaded {
 			next.Due = v.Now.Add(settleTime)
 		}
@@ -81,14 +103,15 @@ func (s Schedule) Advance(v nodeview.View) (Schedule, Work) {
 	return next, work
 }
 
-// The pause between two copies for this node doubles within these limits.
+// The delay between repeated copies to this node's own kernel doubles each time, within these limits.
 const (
 	minBindPause = 5 * time.Second
 	maxBindPause = 30 * time.Second
 )
 
-// Bound returns the schedule after a copy for this node. The first one after a takeover is always repeated, because the
-// pool may have changed while it ran, and the last messages of the previous master may be late.
+// Bound records that a copy requested by Work.Bind has finished, and returns the new schedule. The copy is repeated
+// later if unsettled is true; see Binding.Unsettled. The first copy after a takeover is always repeated, because the
+// pool may have changed while it ran, and the old master's last sync messages may arrive late.
 func (s Schedule) Bound(now time.Time, unsettled bool) Schedule {
 	if s.bindPause == 0 || unsettled {
 		s.bindPause = min(max(2*s.bindPause, minBindPause), maxBindPause)

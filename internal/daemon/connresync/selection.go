@@ -13,23 +13,28 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Selection has the services whose entries are copied. It is immutable.
+// Selection is the set of IPVS services whose connections are included when this node sends its connection table. It's
+// immutable.
 type Selection struct {
-	byKey  map[ipvsctl.ServiceKey]listener
-	marked []listener // those with a firewall mark, which the kernel's list does not show
+	byKey map[ipvsctl.ServiceKey]listener
+	// marked lists the firewall-mark services. The kernel's connection list doesn't show marks, so their connections
+	// are matched by address and port.
+	marked []listener
 }
 
-// listener is a service at one of its addresses.
+// listener is a configured service on one of its listen addresses.
 type listener struct {
 	connsync.Service
 	key      ipvsctl.ServiceKey
 	protocol ipvsctl.Protocol
 	ranges   []config.Range
-	engine   bool // its templates have data of a persistence engine, which the kernel's list does not show
+	// engine is true if the service uses a persistence engine. Its persistence templates then contain data that the
+	// kernel's connection list doesn't show, so they can't be copied.
+	engine bool
 }
 
-// Select returns the services whose connections pass through this node. The other nodes know better what has become of
-// all other entries.
+// Select returns the services whose traffic passes through this node, because it holds their VIP or lingers on it.
+// Other services are left out, since the other nodes have more current information about their connections.
 func Select(v nodeview.View, lingering desired.Lingering) Selection {
 	selection := Selection{byKey: make(map[ipvsctl.ServiceKey]listener)}
 	for listen, s := range config.Listeners(v.Config.Services) {
@@ -53,16 +58,19 @@ func Select(v nodeview.View, lingering desired.Lingering) Selection {
 	return selection
 }
 
-// Empty reports whether there is nothing to copy.
+// Empty reports whether no service is selected, so that there are no connections to copy.
 func (s Selection) Empty() bool { return len(s.byKey) == 0 }
 
-// Any implements connsync.Copy.Select for all entries of the services.
+// Any implements connsync.Copy.Select for a copy to the other nodes. It picks the selected services' connections,
+// whether they started on this node or were learned.
 func (s Selection) Any(c ipvsctl.Connection) (connsync.Service, bool) {
 	l, found := s.copied(c)
 	return l.Service, found
 }
 
-// copied returns the service of an entry, and whether the entry is copied.
+// copied returns the service that a connection table entry belongs to, and whether to copy the entry. It leaves out
+// entries of unselected services, entries for a real server on a loopback address, and a persistence engine's
+// templates.
 func (s Selection) copied(c ipvsctl.Connection) (listener, bool) {
 	l, found := s.find(c)
 	incomplete := c.Template() && l.engine
@@ -70,9 +78,11 @@ func (s Selection) copied(c ipvsctl.Connection) (listener, bool) {
 	return l, found && !incomplete && !local
 }
 
-// find returns the service of an entry, in the order in which the kernel looks for it.
+// find returns the selected service that a connection table entry belongs to. It searches in the same order as the
+// kernel: by firewall mark, then by address and port, then for a service on all ports.
 func (s Selection) find(c ipvsctl.Connection) (listener, bool) {
 	address, port := c.Virtual.Addr(), c.Virtual.Port()
+	// A firewall-mark service's persistence template has no protocol, and stores the mark in place of the VIP.
 	if templateByMark := c.Protocol == 0 && address.IsValid(); templateByMark {
 		mark := binary.BigEndian.Uint32(address.AsSlice())
 		l, found := s.byKey[ipvsctl.ServiceKey{FWMark: mark, Family: ipvsctl.FamilyOf(address)}]
