@@ -14,31 +14,36 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Inputs is what the blocks depend on, besides the view of the node.
+// Inputs is what Offers.Advance needs to know in addition to the nodeview.View.
 type Inputs struct {
 	Trackers desired.TrackerStates
 	Probes   *desired.Probes
-	// Applied is true if the kernel has been given the present pools.
+	// Applied is true if the applier has caught up with the latest desired state, including the current real server
+	// pools.
 	Applied bool
-	// ShutdownUntil is the end of the time in which the host counts as shutting down. It is zero if there is none.
+	// ShutdownUntil is the time until which the host counts as shutting down and offers no VIPs. It's zero if no
+	// shutdown has been announced.
 	ShutdownUntil time.Time
-	// Lack returns what the host lacks for a block, if anything. The result known is false if it is too early to tell.
+	// Lack describes what the host is missing to serve a block, such as its interface, or returns "" if nothing is
+	// missing. It returns false for known if it's too early to tell.
 	Lack func(config.Anycast) (what string, known bool)
 }
 
-// condition is whether this node can serve the clients of a block. The zero value means that it can.
+// condition says whether this node can serve an [[anycast]] block's clients, and if not, why. The zero value means that
+// it can.
 type condition struct {
 	why        string    // what keeps the node from serving; empty if nothing does
-	cause      api.Cause // the kind of why
-	pending    bool      // nothing is known to be wrong, and why names a fact that is still missing
-	failed     bool      // why is a failure
-	lastResort bool      // the node offers the addresses in spite of the failure
+	cause      api.Cause // the machine-readable form of why
+	pending    bool      // nothing is known to be wrong, and why says what the node is waiting for
+	failed     bool      // why describes a failure, as opposed to a planned step or a wait
+	lastResort bool      // the VIPs are offered despite the failure, because of keep_if_all_down
 }
 
-// offers reports whether the node offers the addresses in this condition.
+// offers reports whether this condition calls for offering the block's VIPs to the routers.
 func (c condition) offers() bool { return c.why == "" || c.lastResort }
 
-// judge returns the condition of a block.
+// judge works out whether this node can serve an [[anycast]] block's clients. If there are several reasons why not, a
+// stop or maintenance comes first, then a failure, then anything the node is still waiting for.
 func (in Inputs) judge(v nodeview.View, block config.Anycast) condition {
 	services := v.Config.ServicesOf(block.Name)
 	down, unknown := in.trackers(v.Config, block)
@@ -71,7 +76,8 @@ func (in Inputs) judge(v nodeview.View, block config.Anycast) condition {
 	return condition{}
 }
 
-// trackers describes the trackers of a block that are down, and names one whose state is unknown.
+// trackers returns a message for each of a block's trackers that's down, and the name of one tracker that has no result
+// yet, if there is any.
 func (in Inputs) trackers(c *config.Config, block config.Anycast) (down []string, unknown string) {
 	for _, t := range block.Track {
 		factor := in.Trackers.Factor(c, block.Block(), t)
@@ -85,8 +91,9 @@ func (in Inputs) trackers(c *config.Config, block config.Anycast) (down []string
 	return down, unknown
 }
 
-// allDown reports whether no service has a server for its clients. One dead service is not enough: all nodes would
-// withdraw the others with it.
+// allDown reports whether none of the services has a real server left to send clients to. A sorry server or a pool in
+// panic counts as having one. A single dead service isn't enough to withdraw a VIP, because every node would do so, and
+// the healthy services would go down with it.
 func allDown(services []config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) bool {
 	for listen, s := range config.Listeners(services) {
 		pool := pools[desired.ServiceKey(*s, listen)]
@@ -99,10 +106,12 @@ func allDown(services []config.Service, pools map[ipvsctl.ServiceKey]desired.Poo
 	return true
 }
 
-// checked reports whether all real servers have a reliable verdict. A node with an incomplete pool would hash
-// connections to other servers than the other nodes do. A verdict that was only remembered, or that the last check
-// contradicts, might hide a dead service. Once the time for the first checks is over (Trackers.Late), one server that
-// is reliably up is enough.
+// checked reports whether the services' real servers have been checked well enough to start offering the VIPs. Normally
+// every server needs a reliable result, because a node with an incomplete pool would hash connections to different
+// servers than the other nodes do. A result isn't reliable if it was only remembered from before a restart, or if it's
+// "up" although the last check failed, since either might hide a dead service.
+//
+// Once the time for the first checks is over (Trackers.Late), one server that's reliably up is enough.
 func (in Inputs) checked(services []config.Service, pools map[ipvsctl.ServiceKey]desired.Pool) bool {
 	unreliable := func(t healthcheck.Target) bool {
 		verdict := in.Trackers.Health[t.ID]

@@ -1,5 +1,13 @@
-// Package anycast decides when this node offers the addresses of its [[anycast]] blocks to the routers, and how long it
-// still accepts packets after a withdrawal. It is a state machine: it has no goroutine, clock or file.
+// Package anycast decides when this node offers the VIPs of its [[anycast]] blocks to the routers.
+//
+// Anycast has no election. Every node that can serve a block's clients "offers" its VIPs by putting them on an
+// interface, where a routing daemon such as BIRD or FRR finds and announces them. When the node can no longer serve, it
+// "withdraws" them. The routers take a while to notice, so a withdrawn VIP "lingers": the node keeps accepting packets
+// for it for the block's linger time.
+//
+// The package is a state machine, with no goroutine, clock or file of its own. The director's loop calls
+// [Offers.Advance] with the state of the trackers, the real servers and the host, and turns the result into the host's
+// desired state.
 package anycast
 
 import (
@@ -16,31 +24,33 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// recheckInterval is how soon a block that waits for facts is judged again, because not every fact causes an event.
+// recheckInterval is how soon to evaluate an [[anycast]] block again while it's waiting for first check results or for
+// the host to be set up. Polling is needed because not all of those cause an event.
 const recheckInterval = 50 * time.Millisecond
 
-// Offers is the state of all blocks. The zero value offers nothing. A director that replaces another one continues with
-// its value. The map and the slice are replaced, never changed.
+// Offers is the state of all [[anycast]] blocks on this node. The zero value offers no VIPs. The director process saves
+// it, so that its replacement can continue from the same state. The map and the slice are replaced, never modified.
 type Offers struct {
-	Blocks    map[string]nodeview.Offer `json:"blocks,omitempty"`
-	Addresses []desired.AnycastAddress  `json:"addresses,omitempty"` // those for which this node accepts packets
+	Blocks    map[string]nodeview.Offer `json:"blocks,omitempty"`    // by block name
+	Addresses []desired.AnycastAddress  `json:"addresses,omitempty"` // the VIPs that are offered or still linger
 }
 
 // Step is the result of Advance.
 type Step struct {
 	Offers
 	Events []journal.Event
-	Next   time.Time // when Advance has to run again even if nothing changes; zero means never
+	Next   time.Time // when to call Advance again even if nothing changes; zero for never
 }
 
-// Advance returns the next state. While a block waits for facts, its addresses stay as they are: so a reload or a new
-// director process withdraws nothing, and nothing is offered before it was checked.
+// Advance decides which anycast VIPs to offer, withdraw or stop accepting packets for. While a block is waiting for
+// check results or for the host to be set up, its VIPs stay as they are. That way a reload or a new director process
+// doesn't withdraw anything, and nothing is offered before it has been checked.
 func (o Offers) Advance(v nodeview.View, in Inputs) (s Step) {
 	if len(v.Config.Anycast) == 0 && len(o.Addresses) == 0 {
 		return s
 	}
 
-	// Offer the addresses of the blocks that can serve.
+	// Offer the VIPs of the blocks that this node can serve.
 	conditions := slicesx.Map(v.Config.Anycast, func(block config.Anycast) condition {
 		return in.judge(v, block)
 	})
@@ -58,10 +68,10 @@ func (o Offers) Advance(v nodeview.View, in Inputs) (s Step) {
 		}
 	}
 
-	// Let the other addresses linger.
+	// Withdraw the other VIPs, but keep accepting their packets until the linger is over.
 	for _, a := range o.Addresses {
 		_, offered := s.find(a.Address)
-		// A backup must not answer for an address that a reload has given to a virtual router.
+		// If a reload has moved the VIP to a virtual router, it can't linger, because a backup must not answer for it.
 		belongsToRouter := len(v.Holders[a.Address]) > 0
 		if offered || belongsToRouter {
 			continue
@@ -91,7 +101,8 @@ func (o Offers) Advance(v nodeview.View, in Inputs) (s Step) {
 	return s
 }
 
-// record derives the state of a block from its addresses.
+// record stores a block's new state in s.Blocks, based on which of its VIPs s.Addresses offers. It adds a journal event
+// if the state or the reason has changed since before.
 func (s *Step) record(block config.Anycast, before nodeview.Offer, c condition, now time.Time) {
 	next := nodeview.Offer{State: api.AnycastWithdrawn, Since: before.Since, Why: c.why, Cause: c.cause, Failed: c.failed}
 	undecided := before.State == "" || before.State == api.AnycastStarting
@@ -105,6 +116,7 @@ func (s *Step) record(block config.Anycast, before nodeview.Offer, c condition, 
 			next.State = api.AnycastOffered
 		}
 	}
+	// The VIPs are only staying as they were, so keep the previous reason too.
 	if c.pending && next.State == api.AnycastOffered {
 		next.Why = before.Why
 		next.Cause = before.Cause
@@ -122,7 +134,7 @@ func (s *Step) record(block config.Anycast, before nodeview.Offer, c condition, 
 	s.Blocks[block.Name] = next
 }
 
-// report adds an event about the state of a block.
+// report adds a journal event saying that the named [[anycast]] block has a new state or a new reason for it.
 func (s *Step) report(name string, before, next nodeview.Offer) {
 	e := journal.Event{
 		Kind:    journal.KindAnycast,
@@ -142,8 +154,8 @@ func (o Offers) find(address netip.Addr) (desired.AnycastAddress, bool) {
 	})
 }
 
-// LingerEnd returns when the last withdrawn address stops lingering, also if its block is gone. It is zero if none
-// lingers.
+// LingerEnd returns when this node stops accepting packets for the last of its withdrawn VIPs, including those whose
+// block has been removed from the config. It returns zero if no VIP lingers.
 func (o Offers) LingerEnd() (end time.Time) {
 	for _, a := range o.Addresses {
 		end = timex.Later(end, a.Until)
@@ -151,7 +163,9 @@ func (o Offers) LingerEnd() (end time.Time) {
 	return end
 }
 
-// Role returns the role of a block for the desired state. After the linger of a stop, its services go too.
+// Role returns the role that package desired uses for an [[anycast]] block. The node counts as holding the block's VIPs
+// while they're offered or linger. If haldir is stopping and the linger is over, the role also says to remove the
+// block's IPVS services.
 func (o Offers) Role(block string, stopping bool) desired.Role {
 	state := o.Blocks[block]
 	lingers := !state.Until.IsZero()
