@@ -10,11 +10,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// nodeOf returns the node that a request about maintenance is for. Files and messages have it in the field of the real
-// server.
+// nodeOf returns the name of the node that a maintenance record is about. State files and messages store it in the Real
+// field, which otherwise names a real server.
 func nodeOf(o desired.Override) string { return o.Real }
 
-// MaintenanceOf returns the last request about the maintenance of a node.
+// MaintenanceOf returns the latest maintenance request or result for the named node, or the zero value if there is
+// none.
 func (store *Store) MaintenanceOf(name string) desired.Override {
 	last, _ := slicesx.Find(store.records, func(o desired.Override) bool {
 		return o.What == api.OverrideMaintenance && nodeOf(o) == name
@@ -22,8 +23,9 @@ func (store *Store) MaintenanceOf(name string) desired.Override {
 	return last
 }
 
-// RecordMaintenance records a request for a node, or the result of a request for this node, so that the other directors
-// get it. It returns the stamp of the record.
+// RecordMaintenance stores a record about the named node's maintenance so that the other nodes learn of it, and returns
+// the record's stamp. If o.Ended is zero, the record is a request to turn maintenance on or off. Otherwise it's this
+// node's report of whether it's in maintenance.
 func (store *Store) RecordMaintenance(name string, on bool, o api.Override) int64 {
 	o.What = api.OverrideMaintenance
 	record := desired.Override{
@@ -35,7 +37,8 @@ func (store *Store) RecordMaintenance(name string, on bool, o api.Override) int6
 	last := store.MaintenanceOf(name)
 	isResult := last.Waits() && !record.Waits() && last.By == o.By
 	if isResult {
-		// The result of a request is no newer than that request. It must not replace a later one that is still on its way.
+		// Stamp the result just after its request, so that it can't replace a later request that's still on its way to
+		// this node.
 		record.Stamp = last.Stamp + 1
 	}
 	if record.Waits() && len(store.keys) > 0 {
@@ -45,8 +48,8 @@ func (store *Store) RecordMaintenance(name string, on bool, o api.Override) int6
 	return record.Stamp
 }
 
-// refusals returns an event for each new record in which another node refuses a maintenance that still waits in this
-// store.
+// refusals returns a journal event for each record in adopted in which another node refuses to enter maintenance,
+// provided that this Store still has the request as unanswered.
 func (store *Store) refusals(v nodeview.View, adopted desired.Overrides) (events []journal.Event) {
 	for _, o := range adopted {
 		ofOtherNode := o.What == api.OverrideMaintenance && nodeOf(o) != v.Config.Node
@@ -67,9 +70,10 @@ func (store *Store) refusals(v nodeview.View, adopted desired.Overrides) (events
 	return events
 }
 
-// SetKeys records the IDs of the pair keys. It drops the requests that still wait for another node but are no longer
-// valid: their time is over, or the key with which they were given is gone. The end of a maintenance stays valid with
-// any key, because the other node may already have the request that began it.
+// SetKeys tells the Store the IDs of the current pair keys. It drops the maintenance requests that another node hasn't
+// answered yet if they've expired or the key they were made with is gone, and returns a journal event for each. A
+// request to end maintenance stays valid as long as there's any key, because the other node may already have received
+// the request that started it.
 func (store *Store) SetKeys(v nodeview.View, keys []string) (events []journal.Event) {
 	store.keys = keys
 	kept := make(desired.Overrides, 0, len(store.records))
@@ -93,7 +97,8 @@ func (store *Store) SetKeys(v nodeview.View, keys []string) (events []journal.Ev
 	return events
 }
 
-// whyInvalid returns why a request that waits for another node is no longer valid. It is empty for all other records.
+// whyInvalid returns the reason why an unanswered maintenance request for another node is no longer valid. It returns
+// "" if the request is still valid, or if o is any other kind of record.
 func whyInvalid(v nodeview.View, o desired.Override, keys []string) string {
 	if !o.Waits() || nodeOf(o) == v.Config.Node {
 		return ""

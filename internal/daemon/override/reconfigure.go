@@ -10,9 +10,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Reconfigure removes the overrides of services and real servers that the new configuration in the view does not
-// have, and returns a line of text for each. If back is set, that configuration may be the previous one, and gets the
-// overrides back that the last change has removed.
+// Reconfigure adapts the overrides to the new config in v. It drops those whose service or real server is no longer
+// configured, and returns a message for each. Pass true for back if the config may be the previous one, as in a
+// rollback or at startup. The overrides that the last reload dropped are then restored if their servers are back.
 func (store *Store) Reconfigure(v nodeview.View, back bool) (lines []string) {
 	var stillDropped desired.Overrides
 	if back {
@@ -35,8 +35,9 @@ func (store *Store) Reconfigure(v nodeview.View, back bool) (lines []string) {
 	return lines
 }
 
-// retire records overrides that have ended with their real server, and that no rollback can restore any more. Their
-// revocations are not shared yet, because another node may still have that server.
+// retire turns overrides into revocations once their real server has left the config and no rollback can restore them.
+// The revocations stay on this node for now, because the other node may still have the server. resolveRetired decides
+// what happens to them if the server returns.
 func (store *Store) retire(ended desired.Overrides, now time.Time) {
 	revocations := slicesx.Map(ended, func(o desired.Override) desired.Override {
 		o.Revoked = true
@@ -49,12 +50,13 @@ func (store *Store) retire(ended desired.Overrides, now time.Time) {
 	_, store.records = records.Split()
 }
 
-// retired reports whether a record is one that retire has made.
+// retired reports whether o is a revocation that Store.retire made because the real server left the config.
 func retired(o desired.Override) bool { return o.Revoked && o.Here && !o.Ended.IsZero() }
 
-// resolveRetired decides about the retired overrides whose real server is configured again. A node that is away, or
-// an old state folder, would bring them back, so the revocations are shared. They are forgotten after a rollback, and
-// if a running node has the override: that node has kept the server, so the override still holds.
+// resolveRetired handles the revocations from Store.retire whose real server is back in the config. Normally it starts
+// sharing them, because a node that's been away, or an old state directory, would otherwise bring the overrides back.
+// It deletes a revocation instead after a rollback (back is true), or if another running node has the override. That
+// node has kept the server all along, so the override still applies.
 func (store *Store) resolveRetired(v nodeview.View, back bool) {
 	allRetired := desired.Overrides(slicesx.Filter(store.records, retired))
 	configuredAgain, _ := allRetired.DropUnconfigured(v.Config)
@@ -72,7 +74,7 @@ func (store *Store) resolveRetired(v nodeview.View, back bool) {
 	}
 }
 
-// heldElsewhere reports whether a running node has an override.
+// heldElsewhere reports whether another running node lists the override in its status message.
 func heldElsewhere(v nodeview.View, o peermsg.Override) bool {
 	return slices.ContainsFunc(v.Alive(), func(p peermsg.Peer) bool {
 		return slices.Contains(p.Overrides, o)

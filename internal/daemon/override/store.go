@@ -1,8 +1,23 @@
-// Package override owns the overrides of real servers, and the records that other directors must learn of, which are
-// revoked overrides and requests about the maintenance of a node. Each has a stamp, and the newest one about a subject
-// wins.
+// Package override keeps track of the operator's overrides, which drain, disable or reweight a real server, and of
+// requests to put a node into maintenance.
 //
-// The Store is a state machine: it has no goroutine, clock or file.
+// The director's loop owns the [Store]. It passes the operator's commands to [Store.Apply], and uses [Store.Active] to
+// compute the pools. If the nodes have a pair key, package pairsync sends [Store.Shared] to the other node and passes
+// what it receives to [Store.Merge]. The Store is a state machine, with no goroutine, clock or file of its own.
+//
+// # How the nodes agree
+//
+// There's no leader, because an operator must be able to change overrides while one node is down. Instead, every entry
+// has a stamp that's higher than any the node knew when it made the entry. Of two entries with the same service, real
+// server and kind, the one with the higher stamp wins, so the order in which nodes merge doesn't matter.
+//
+// That requires keeping some entries that aren't in effect, which this package calls records:
+//
+//   - A revoked override is kept so that a node that was away can't bring the override back.
+//   - A maintenance request "waits" until the node that it names has acted on it. That node then replaces it with a
+//     record of the result.
+//
+// docs/decisions/pair-key.md explains the design.
 package override
 
 import (
@@ -22,21 +37,25 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Store holds the overrides. Its lists are replaced, never changed, so callers may keep them.
-// An override is either active or a record, never both. Of two with the same service, server and kind, the Store keeps
-// the newer one. Both nodes decide that in the same way, so they agree after an exchange.
+// Store holds the overrides that are in effect, plus the records that the other node needs to catch up: revoked
+// overrides and maintenance requests. An override is either active or a record, never both. Of two with the same
+// service, real server and kind, the Store keeps the newer one. Both nodes use the same rule, so they agree after an
+// exchange.
+//
+// The Store replaces its lists instead of modifying them, so callers may keep them.
 type Store struct {
 	log      *slog.Logger
 	active   desired.Overrides // the overrides that are in effect
-	records  desired.Overrides // the revoked overrides, and the requests about maintenance
-	dropped  desired.Overrides // the overrides whose servers the last reload removed; a rollback restores them
+	records  desired.Overrides // revoked overrides, and maintenance requests and their results
+	dropped  desired.Overrides // overrides whose real servers the last reload removed; a rollback restores them
 	keys     []string          // the IDs of the pair keys; empty if this node has none
-	revision uint64            // grows with each change of the overrides
+	revision uint64            // increases whenever the overrides or records change
 }
 
-// NewStore returns a store with the results of Active and Records in an earlier process.
+// NewStore returns a Store that continues from what Active and Records returned in an earlier process.
 func NewStore(active, records desired.Overrides, log *slog.Logger) *Store {
 	store := &Store{log: log}
+	// Records appends the dropped overrides, which are the only entries there that look active.
 	store.dropped, store.records = records.Split()
 	cleaned := slicesx.Map(active, func(o desired.Override) desired.Override {
 		o.Reason = safetext.Line(o.Reason, api.MaxReason) // earlier releases saved the reasons as they were typed
@@ -49,8 +68,8 @@ func NewStore(active, records desired.Overrides, log *slog.Logger) *Store {
 // Active returns the overrides that are in effect.
 func (store *Store) Active() desired.Overrides { return store.active }
 
-// Records returns the revoked overrides, the requests about maintenance, and the overrides that a rollback would
-// restore.
+// Records returns everything that has to be saved apart from the active overrides: revoked overrides, maintenance
+// requests, and the overrides that rolling back the last reload would restore.
 func (store *Store) Records() desired.Overrides {
 	if len(store.dropped) == 0 {
 		return store.records
@@ -58,22 +77,25 @@ func (store *Store) Records() desired.Overrides {
 	return slices.Concat(store.records, store.dropped)
 }
 
-// Shared returns the overrides that hold for both nodes of a pair.
+// Shared returns what to send to the other node: the active overrides, revoked overrides and maintenance requests,
+// except those that are limited to this node.
 func (store *Store) Shared() desired.Overrides { return store.all().Shared() }
 
-// Revision returns a number that changes with the overrides.
+// Revision returns a counter that increases whenever the Store's overrides or records change.
 func (store *Store) Revision() uint64 { return store.revision }
 
 func (store *Store) all() desired.Overrides { return slices.Concat(store.active, store.records) }
 
-// set replaces the overrides. It moves revoked ones to the records.
+// set replaces the active overrides with next. Revoked overrides and maintenance requests in next go to the records
+// instead. Where an existing record has the same subject as an entry in next, the newer one wins.
 func (store *Store) set(next desired.Overrides) {
 	all, _ := store.records.Merge(next)
 	store.active, store.records = all.Split()
 	store.revision++
 }
 
-// Apply follows the order of an operator. It returns an event if that changed anything.
+// Apply carries out an operator's order to set or revoke an override, where by names the operator. It returns a journal
+// event if the order changed an override on this node.
 func (store *Store) Apply(v nodeview.View, order api.Order, by string) ([]journal.Event, error) {
 	order.Stamp = store.all().NextStamp(v.Now)
 	active := store.withoutLoneDrain(v, order)
@@ -82,7 +104,7 @@ func (store *Store) Apply(v nodeview.View, order api.Order, by string) ([]journa
 		return nil, err
 	}
 	if !changed {
-		if !order.Here { // another node may have the override
+		if !order.Here { // record a revocation anyway, because the other node may have the override
 			revocation := desired.Revocation(v.Config, order, by, v.Now)
 			store.set(slices.Concat(store.active, revocation))
 		}
@@ -92,9 +114,10 @@ func (store *Store) Apply(v nodeview.View, order api.Order, by string) ([]journa
 	return []journal.Event{store.Note(order, by)}, nil
 }
 
-// withoutLoneDrain returns the active overrides. If an order for the pair repeats a drain that no other node is known
-// to have, it leaves that drain out. The drain then starts again even if it has ended here, and is newer than an
-// undrain on the other node.
+// withoutLoneDrain returns the active overrides that an order should be applied to. Usually that's all of them. But if
+// the order drains a real server for the whole pair, and no other running node is known to have that drain, this node's
+// existing drain is left out. The order then starts a new drain even if the old one has finished here, and its new
+// stamp beats an undrain on the other node.
 func (store *Store) withoutLoneDrain(v nodeview.View, order api.Order) desired.Overrides {
 	forPair := !order.Here && len(store.keys) > 0
 	if order.Action != api.OverrideDrain || !forPair {
@@ -114,7 +137,8 @@ func (store *Store) withoutLoneDrain(v nodeview.View, order api.Order) desired.O
 	})
 }
 
-// Note logs an order that was followed, and returns its event.
+// Note logs that an operator's order was carried out, and returns the journal event for it. It doesn't change the
+// Store.
 func (store *Store) Note(order api.Order, by string) journal.Event {
 	store.log.Info("override",
 		"action", order.Action,
@@ -125,8 +149,8 @@ func (store *Store) Note(order api.Order, by string) journal.Event {
 	return eventOf(order, by)
 }
 
-// Merge adopts the overrides of another director that are newer than those of this node. It reports whether one of them
-// is about the maintenance of this node.
+// Merge adopts the other node's overrides and records where they're unknown here or newer than this node's. It returns
+// the resulting journal events, and whether it adopted a record about this node's own maintenance.
 func (store *Store) Merge(v nodeview.View, theirs api.Exchange) (events []journal.Event, maintenance bool) {
 	clockAhead := theirs.At.Sub(v.Now)
 	received := desired.Overrides(theirs.Overrides).Received(v.Config, clockAhead)
@@ -134,6 +158,7 @@ func (store *Store) Merge(v nodeview.View, theirs api.Exchange) (events []journa
 	if len(adopted) == 0 {
 		return nil, false
 	}
+	// This has to come before the update, which replaces the requests that were refused.
 	events = store.refusals(v, adopted)
 	store.active, store.records = next.Split()
 	store.revision++
@@ -173,7 +198,8 @@ func eventOf(order api.Order, by string) journal.Event {
 	return e
 }
 
-// Draining returns the services whose connections EndDrains needs.
+// Draining returns the IPVS services that have a real server with an unfinished drain. The caller reads them from the
+// kernel and passes the result to EndDrains.
 func (store *Store) Draining(c *config.Config) (keys []ipvsctl.ServiceKey) {
 	for _, o := range store.active {
 		if o.What == api.OverrideDrain && o.Ended.IsZero() {
@@ -185,7 +211,8 @@ func (store *Store) Draining(c *config.Config) (keys []ipvsctl.ServiceKey) {
 	return keys
 }
 
-// EndDrains ends the drains that are over.
+// EndDrains marks a drain as finished if its timeout has passed or r shows that the real server's connections are done.
+// The override stays active, so the server stays out of the pool.
 func (store *Store) EndDrains(v nodeview.View, r desired.KernelReading) {
 	next, changed := store.active.EndDrains(v.Config, r, v.Roles, v.Now)
 	if !changed {
