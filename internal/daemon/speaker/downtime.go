@@ -7,15 +7,17 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// downtime measures the time from the end of the previous speaker until its routers run again. That includes the start
-// of this process, and its wait for the director. Only the loop that sends the adverts calls await and record.
+// downtime measures how long the node sent no adverts when the speaker was replaced, from the previous speaker's exit
+// until its virtual routers are running again. That includes starting this process and waiting for the director. Only
+// the loop that sends the adverts may call await and record.
 type downtime struct {
-	began   time.Time       // when the previous speaker ended; zero if that is unknown
-	waiting map[string]bool // the routers that do not run yet, by name
-	longest atomic.Int64
+	began   time.Time       // when the previous speaker exited; zero if unknown
+	waiting map[string]bool // the virtual routers that aren't running again yet, by name
+	longest atomic.Int64    // the longest downtime of any virtual router so far, as a time.Duration
 }
 
-// newDowntime returns a downtime that has lasted for some time at now. Zero means that there is nothing to measure.
+// newDowntime starts measuring, given that the previous speaker has been gone for lasted as of now. If lasted is zero,
+// there's nothing to measure.
 func newDowntime(lasted time.Duration, now time.Time) *downtime {
 	d := &downtime{waiting: map[string]bool{}}
 	if lasted > 0 {
@@ -24,7 +26,8 @@ func newDowntime(lasted time.Duration, now time.Time) *downtime {
 	return d
 }
 
-// await adds the routers that the previous speaker was running.
+// await takes the previous speaker's last states, and notes the virtual routers that were running as the ones to wait
+// for.
 func (d *downtime) await(previous map[string]vrrp.Resume) {
 	for name, role := range previous {
 		if role.State != vrrp.Init && !d.began.IsZero() {
@@ -33,7 +36,8 @@ func (d *downtime) await(previous map[string]vrrp.Resume) {
 	}
 }
 
-// record ends the wait for a router at its first transition. A master has sent its advert by then.
+// record notes that a virtual router has had a state change, which ends its downtime if it's the first. By then, a
+// master has sent its advert.
 func (d *downtime) record(router string, now time.Time) {
 	if d.waiting[router] {
 		delete(d.waiting, router)
