@@ -2,45 +2,47 @@ package checker
 
 import "github.com/haldir-lb/haldir/healthcheck"
 
-// Kinds of messages between director and checker. The type of the body follows the colon.
+// The kinds of messages between the director process and the checker. They go from the checker to the director unless
+// the comment says otherwise.
 const (
-	// KindTargets sets all targets: Targets. Director to checker.
+	// KindTargets, from the director, replaces the set of health checks to run. The body is Targets.
 	KindTargets = "targets"
-	// KindVerdict reports a changed verdict: healthcheck.Verdict.
+	// KindVerdict reports that a health check's verdict has changed. The body is a healthcheck.Verdict.
 	KindVerdict = "verdict"
-	// KindDigest reports, once a second, the unchanged verdicts that checks have confirmed:
-	// healthcheck.Digest. If one is lost, these verdicts only look a second older.
+	// KindDigest reports, once a second, the verdicts that checks have confirmed without changing them. The body is a
+	// healthcheck.Digest. If one is lost, those verdicts only look a second older.
 	KindDigest = "digest"
-	// KindVerdicts answers a supervisor.KindHello with all verdicts: Verdicts.
+	// KindVerdicts answers a new director's supervisor.KindHello with all current verdicts. The body is Verdicts.
 	KindVerdicts = "verdicts"
-	// KindHistoryRequest requests the recent results of some targets: HistoryRequest. Director to
-	// checker.
+	// KindHistoryRequest, from the director, asks for the recent results of some health checks. The body is a
+	// HistoryRequest.
 	KindHistoryRequest = "history-request"
-	// KindHistory answers a KindHistoryRequest: History.
+	// KindHistory answers a KindHistoryRequest. The body is a History.
 	KindHistory = "history"
 )
 
-// Targets is the complete set of targets.
+// Targets is the complete set of health checks that the checker should run.
 type Targets struct {
 	Targets []healthcheck.Target `json:"targets"`
-	// Known maps target IDs to their last verdicts, for a checker that was restarted.
+	// Known holds the last verdict for each target ID, so that a restarted checker can continue from there.
 	Known map[string]healthcheck.Verdict `json:"known,omitempty"`
-	// Trackers holds the IDs of the targets that are trackers, and not real servers.
+	// Trackers holds the IDs of the targets that are trackers rather than checks of real servers.
 	Trackers map[string]bool `json:"trackers,omitempty"`
 }
 
-// Verdicts holds all verdicts, keyed by target ID.
+// Verdicts holds the current verdict of every health check, by target ID.
 type Verdicts struct {
 	Verdicts map[string]healthcheck.Verdict `json:"verdicts"`
 }
 
-// HistoryRequest requests the results of some targets.
+// HistoryRequest asks the checker for the recent results of the health checks with these target IDs.
 type HistoryRequest struct {
-	ID      uint64   `json:"id"` // returned in the History
+	ID      uint64   `json:"id"` // echoed in History.ID
 	Targets []string `json:"targets"`
 }
 
-// History holds the recent results of each target, the newest last. The results of a previous checker process are lost.
+// History holds the recent health check results for each requested target ID, oldest first. It only goes back to when
+// this checker process started.
 type History struct {
 	ID      uint64                          `json:"id"`
 	Records map[string][]healthcheck.Record `json:"records"`
