@@ -19,10 +19,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
-// answerTimeout is how long a running haldir may take to answer at its API socket.
+// answerTimeout is how long checkNotRunning waits for an answer on the API socket.
 const answerTimeout = 5 * time.Second
 
-// checkStart checks that this host meets the requirements of the configuration, and that no other haldir is running.
+// checkStart returns an error if this host doesn't meet the config's requirements or another haldir is already running.
 // It changes nothing.
 func (d Daemon) checkStart(ctx context.Context, cfg *config.Config) error {
 	if err := d.checkHost(ctx, cfg); err != nil {
@@ -32,10 +32,11 @@ func (d Daemon) checkStart(ctx context.Context, cfg *config.Config) error {
 	return checkNotRunning(ctx, socket)
 }
 
-// checkFiles returns why the next start would refuse the files of the configuration, or leave some of them out.
+// checkFiles checks the config files as they are on disk now. It returns an error if the next start would refuse them
+// or would skip the files in conf.d.
 func (d Daemon) checkFiles(ctx context.Context) error {
 	options := d.Config.DirectorOptions(nil)
-	options.Ahead = true // that start may get other credentials
+	options.Ahead = true // systemd may pass different credentials to the next start
 	cfg, err := load.Files(d.Config.Path, options)
 	switch {
 	case err != nil:
@@ -46,13 +47,14 @@ func (d Daemon) checkFiles(ctx context.Context) error {
 	return d.checkHost(ctx, cfg)
 }
 
-// defaultSocket returns the path of the API socket if the configuration names none.
+// defaultSocket returns the path of the API socket that's used if the config doesn't set one.
 func (d Daemon) defaultSocket() string { return filepath.Join(d.RunDir, api.SocketName) }
 
-// checkNotRunning returns an error if a running haldir answers at the API socket.
+// checkNotRunning returns an error if a running haldir answers on the API socket, or if it can't tell whether one is
+// running.
 func checkNotRunning(ctx context.Context, socket string) error {
 	if info, err := os.Lstat(socket); err == nil && info.Mode().Type() != fs.ModeSocket {
-		return nil // another file is there, so no haldir listens
+		return nil // the file isn't a socket, so no haldir can be listening on it
 	}
 	bounded, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
@@ -66,7 +68,8 @@ func checkNotRunning(ctx context.Context, socket string) error {
 	return nil
 }
 
-// checkHost checks that this host meets the requirements of the configuration.
+// checkHost returns an error if haldir lacks the privileges it needs, or if the config needs keys for signing adverts
+// or IPVS and they aren't available.
 func (d Daemon) checkHost(ctx context.Context, cfg *config.Config) error {
 	if err := privilege.Check(); err != nil {
 		return err

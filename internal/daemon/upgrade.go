@@ -11,19 +11,21 @@ import (
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
-// UpgradeReport is the result of an upgrade in JSON.
+// UpgradeReport is the result of "haldir upgrade", in the form that's printed as JSON.
 type UpgradeReport struct {
 	From string `json:"from"`
 	To   string `json:"to"`
-	// Silent is how long the node could send no adverts: from the end of the old speaker until the routers ran again.
+	// Silent is how long the node couldn't send adverts, from the old speaker's exit until the virtual routers were
+	// running again.
 	Silent api.Milliseconds `json:"silent_ms"`
-	// Adopted counts the services and real servers that stayed in the IPVS table, as their connection counters prove.
+	// Adopted counts the services and real servers that stayed in the IPVS table, judging by their connection counters
+	// not having been reset.
 	Adopted int `json:"ipvs_adopted"`
-	// Changed lists what differs from before the upgrade.
+	// Changed describes each virtual router and IPVS entry that the upgrade disturbed. It's empty if there were none.
 	Changed []string `json:"changed"`
 }
 
-// JudgeUpgrade reports what an upgrade changed, from the status before and after it.
+// JudgeUpgrade compares the node's status from before and after an upgrade, and reports what changed.
 func JudgeUpgrade(before, after api.Status) UpgradeReport {
 	r := UpgradeReport{
 		From:    before.Release,
@@ -38,7 +40,8 @@ func JudgeUpgrade(before, after api.Status) UpgradeReport {
 		is, _ := slicesx.Find(after.Routers, func(v api.RouterStatus) bool {
 			return v.Name == was.Name
 		})
-		// A backup whose tracker was already down, such as the replica of a database, has lost nothing.
+		// Don't report a backup that leaves the election because of a tracker that was already down, as on a database
+		// replica. It hasn't lost anything.
 		hindered := slices.ContainsFunc(was.Trackers, func(t api.TrackerStatus) bool {
 			return t.State == api.HealthDown && t.Weight == 0
 		})
@@ -46,7 +49,8 @@ func JudgeUpgrade(before, after api.Status) UpgradeReport {
 		if hindered && leftElection {
 			continue
 		}
-		// Only a master has something to lose. It does not matter if a backup has started again.
+		// A master with a new start time lost its role in between. For a backup that doesn't matter, because it had
+		// nothing to lose.
 		newMastership := is.State == vrrpstate.Master && !is.Since.Equal(was.Since)
 		if is.State != was.State || newMastership {
 			r.Changed = append(r.Changed, fmt.Sprintf("%s was %s and is %s (%s)",
@@ -57,7 +61,7 @@ func JudgeUpgrade(before, after api.Status) UpgradeReport {
 	countsBefore := counters(before)
 	countsAfter := counters(after)
 	for _, entry := range slices.Sorted(maps.Keys(countsBefore)) {
-		// The counters of an entry that was deleted and added again would start at zero.
+		// If an entry was deleted and added again, its counter has restarted from zero.
 		count, exists := countsAfter[entry]
 		reset := count < countsBefore[entry]
 		if !exists || reset {
@@ -69,7 +73,8 @@ func JudgeUpgrade(before, after api.Status) UpgradeReport {
 	return r
 }
 
-// counters returns how many connections the kernel has counted for each entry of the IPVS table.
+// counters returns the kernel's total connection count for each IPVS service and real server in a status, keyed by a
+// readable name.
 func counters(s api.Status) map[string]uint64 {
 	all := make(map[string]uint64)
 	for _, service := range s.Services {
