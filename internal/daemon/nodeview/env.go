@@ -9,19 +9,21 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/problems"
 )
 
-// Env is what a procedure needs besides the state of the node.
+// Env gives code that runs outside the director's loop, such as a handover or a reload, access to the director's
+// goroutines, journal, problem list and log.
 type Env struct {
-	// Background is the context of work that no request waits for. It ends with the director.
+	// Background is the context for work that no API request is waiting for. It's canceled when the director exits.
 	Background context.Context
-	// Go starts a goroutine that the director waits for at its end.
+	// Go starts a goroutine that the director waits for before it exits.
 	Go func(func())
 	// Record adds an event to the journal. It never blocks.
-	Record   func(journal.Event)
+	Record func(journal.Event)
+	// Problems holds the node's ongoing problems, for the log and the status.
 	Problems *problems.Set
 	Log      *slog.Logger
 }
 
-// As returns the background context, with the given caller for the journal.
+// As returns the Background context with a caller attached, so that journal events show that name as their author.
 func (e Env) As(caller string) context.Context {
 	return api.WithCaller(e.Background, func() api.Caller { return api.Caller{User: caller} })
 }

@@ -15,44 +15,46 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Index is a configuration with values that are derived from it and are needed for many events. Otherwise a takeover
-// of a thousand virtual routers would derive all of them a thousand times. It is immutable.
+// Index is a config together with lookup tables and other values derived from it. They're computed once because many
+// events need them: a takeover of a thousand virtual routers would otherwise derive them a thousand times. An Index is
+// immutable.
 type Index struct {
 	Config  *config.Config
 	Routers []config.VRRP           // all virtual routers: one for each IP family of each [[vrrp]] block
-	Own     []vrrp.RouterConfig     // the routers that this node runs, in the form for the speaker
-	ByBlock map[string][]string     // names of routers by the name of their block
-	ByGroup map[string][]string     // names of routers by VRRP.Group
-	Holders map[netip.Addr][]string // names of routers by virtual address
-	Paths   []peermsg.Path          // the paths to the other directors
-	Nodes   []string                // the names of the nodes; see Config.Nodes
-	Sysctls []netif.Sysctl          // the kernel parameters that the configuration needs
-	// Elsewhere maps each block to those of its addresses that are not on the block's own interface.
+	Own     []vrrp.RouterConfig     // the virtual routers that this node runs, as the speaker needs them
+	ByBlock map[string][]string     // virtual router names, by [[vrrp]] block name
+	ByGroup map[string][]string     // virtual router names, by sync group (VRRP.Group)
+	Holders map[netip.Addr][]string // virtual router names, by VIP
+	Paths   []peermsg.Path          // the interfaces and addresses over which status messages are sent
+	Nodes   []string                // the node names that the config mentions; see Config.Nodes
+	Sysctls []netif.Sysctl          // the kernel parameters that the config needs
+	// Elsewhere holds the VIPs that are on a different interface than their [[vrrp]] block's, by block name.
 	Elsewhere  map[string][]netif.Address
-	Schedulers []string      // of all services, sorted
-	Enforces   bool          // a router accepts only signed adverts
+	Schedulers []string      // the IPVS schedulers that the services use, sorted
+	Enforces   bool          // at least one virtual router has hmac = "enforce"
 	Interval   time.Duration // the shortest advert interval in Own; zero if Own is empty
-	// Lingering has the services whose connections can finish on the old master, and NotLingering the others.
+	// Lingering lists the IPVS services whose connections can finish on the old master after a handover, and
+	// NotLingering lists the rest.
 	Lingering, NotLingering []config.Service
-	// Checks has the checks of the trackers of the routers in Own, by target.
+	// Checks holds the health checks that this node runs for its trackers, by config.Tracker.Target.
 	Checks map[string]TrackerCheck
-	// Reals returns the sorted addresses of the real servers, except for the director itself. They are sorted on
+	// Reals returns the sorted addresses of all real servers other than this node itself. The list is only built on
 	// first use, so that a reload reaches the kernel sooner.
 	Reals func() []netip.Addr
 
-	byName    map[string]int             // positions in Routers
-	settings  map[string]policy.Settings // of the routers in Own, by name
-	tracking  map[string]bool            // the names of the blocks with trackers
-	following map[string]bool            // the names of the routers with a leader tracker
+	byName    map[string]int             // indexes into Routers, by router name
+	settings  map[string]policy.Settings // the election settings of the routers in Own, by router name
+	tracking  map[string]bool            // true for each [[vrrp]] block that has trackers
+	following map[string]bool            // true for each virtual router that has a leader tracker
 }
 
-// TrackerCheck is the check of a tracker, and the routers that depend on it.
+// TrackerCheck is a tracker that runs a health check, with the names of the virtual routers that depend on it.
 type TrackerCheck struct {
 	config.Tracker
 	Routers []string
 }
 
-// NewIndex returns the index of a configuration.
+// NewIndex builds the lookup tables for a config.
 func NewIndex(c *config.Config) *Index {
 	x := &Index{
 		Config:    c,
@@ -111,7 +113,7 @@ func NewIndex(c *config.Config) *Index {
 	return x
 }
 
-// addTrackers adds the trackers of a router.
+// addTrackers records a virtual router's trackers in Checks, tracking and following.
 func (x *Index) addTrackers(v config.VRRP) {
 	x.following[v.Name] = x.Config.FollowsLeader(v)
 	for _, t := range x.Config.Trackers(v) {
@@ -122,13 +124,13 @@ func (x *Index) addTrackers(v config.VRRP) {
 	}
 }
 
-// Tracks reports whether a block of this node has trackers.
+// Tracks reports whether this node runs the named [[vrrp]] block and the block has trackers.
 func (x *Index) Tracks(block string) bool { return x.tracking[block] }
 
 // FollowsLeader reports whether a virtual router of this node depends on a leader tracker.
 func (x *Index) FollowsLeader(router string) bool { return x.following[router] }
 
-// remoteReals returns the sorted addresses of the real servers, except for the director itself.
+// remoteReals returns the sorted addresses of all real servers other than this node itself, without duplicates.
 func remoteReals(c *config.Config) (all []netip.Addr) {
 	for i := range c.Services {
 		for _, real := range c.Services[i].Real {
@@ -150,13 +152,14 @@ func (x *Index) Router(name string) *config.VRRP {
 	return nil
 }
 
-// Runs reports whether a virtual router is in Own.
+// Runs reports whether this node takes part in the named virtual router, which means that it's listed in Own.
 func (x *Index) Runs(router string) bool {
 	_, runs := x.settings[router]
 	return runs
 }
 
-// Holds reports whether an address is among those that the master of a block holds.
+// Holds reports whether a is one of the addresses that the master of the named [[vrrp]] block adds to its interfaces.
+// It only looks at the config, not at who is master.
 func (x *Index) Holds(block string, a netif.Address) bool {
 	return slices.ContainsFunc(x.ByBlock[block], func(name string) bool {
 		held := desired.HeldAddresses(*x.Router(name))
@@ -164,8 +167,8 @@ func (x *Index) Holds(block string, a netif.Address) bool {
 	})
 }
 
-// MovingWith returns the blocks of the given routers. It includes the other blocks in their sync groups, because a
-// group moves as a whole.
+// MovingWith returns the sorted names of all [[vrrp]] blocks that move when the given virtual routers do: their own
+// blocks, and the other blocks in their sync groups.
 func (x *Index) MovingWith(routers ...config.VRRP) (blocks []string) {
 	for i := range routers {
 		blocks = append(blocks, config.Block(routers[i].Name))
@@ -177,8 +180,9 @@ func (x *Index) MovingWith(routers ...config.VRRP) (blocks []string) {
 	return slices.Compact(blocks)
 }
 
-// peerPaths returns the paths to the other directors. These are the paths that the adverts take, without duplicates.
-// IPv6 is used only on interfaces without a path over IPv4.
+// peerPaths returns the network paths over which this node exchanges status messages with the other nodes. They're the
+// same paths that the VRRP adverts take, without duplicates, plus those from appendWatchedPaths. IPv6 is only used on
+// interfaces that have no IPv4 path.
 func peerPaths(c *config.Config, routers []config.VRRP) []peermsg.Path {
 	var paths []peermsg.Path
 	for _, ipv6 := range []bool{false, true} {
@@ -201,8 +205,8 @@ func peerPaths(c *config.Config, routers []config.VRRP) []peermsg.Path {
 	return appendWatchedPaths(paths, c)
 }
 
-// appendWatchedPaths adds a watched path for each other interface with virtual addresses. Such a path shows that the
-// directors hear each other there.
+// appendWatchedPaths adds a path for each interface that has VIPs but isn't in paths yet, skipping blocks that use
+// unicast. Messages on such a "watched" path only serve to show that the nodes can hear each other on that interface.
 func appendWatchedPaths(paths []peermsg.Path, c *config.Config) []peermsg.Path {
 	for _, ipv6 := range []bool{false, true} {
 		for _, v := range c.VRRP {

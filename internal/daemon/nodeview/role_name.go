@@ -2,8 +2,8 @@ package nodeview
 
 import "github.com/haldir-lb/haldir/vrrp"
 
-// IdleRole returns how haldir status names a router that has left the election for a reason. All these roles have
-// the VRRP state init.
+// IdleRole returns the role that haldir status shows for a virtual router that has left the election for the given
+// reason, such as "maintenance" or "stopped". VRRP itself calls all of these states init.
 func IdleRole(reason vrrp.Reason) string {
 	switch reason {
 	case vrrp.ReasonMaintenance:
