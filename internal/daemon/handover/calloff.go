@@ -6,10 +6,11 @@ import (
 	"sync"
 )
 
-// ErrCalledOff is the error of a maintenance that was switched off while it waited to begin.
+// ErrCalledOff is returned for a "maintenance on" request that "maintenance off" canceled while it was waiting to
+// start.
 var ErrCalledOff = errors.New("the maintenance was switched off before it began")
 
-// orCalledOff returns ErrCalledOff if that has ended a wait, and otherwise err.
+// orCalledOff returns ErrCalledOff if that's why the context wait was canceled, and err otherwise.
 func orCalledOff(wait context.Context, err error) error {
 	if errors.Is(context.Cause(wait), ErrCalledOff) {
 		return ErrCalledOff
@@ -17,14 +18,15 @@ func orCalledOff(wait context.Context, err error) error {
 	return err
 }
 
-// pendingRequests holds the maintenances that wait for their turn, or for the end of an election. The zero value is
-// empty.
+// pendingRequests tracks the "maintenance on" requests that are waiting for another operation or an election to finish,
+// so that "maintenance off" can cancel them. The zero value is ready to use.
 type pendingRequests struct {
 	mu      sync.Mutex
 	waiting map[context.Context]context.CancelCauseFunc
 }
 
-// enter returns a context for the wait, which callOff ends with the cause ErrCalledOff.
+// enter registers a waiting request. It returns a context that callOff cancels with the cause ErrCalledOff, and a
+// function that the caller must call when it has finished waiting.
 func (p *pendingRequests) enter(ctx context.Context) (wait context.Context, leave func()) {
 	wait, cancel := context.WithCancelCause(ctx)
 	p.mu.Lock()
@@ -41,7 +43,7 @@ func (p *pendingRequests) enter(ctx context.Context) (wait context.Context, leav
 	}
 }
 
-// callOff ends all waits.
+// callOff cancels all waiting "maintenance on" requests with the cause ErrCalledOff.
 func (p *pendingRequests) callOff() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -14,9 +14,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Failover implements api.Backend. Backups are silent, so only an attempt shows whether one takes over. The
-// addresses stay here in the meantime, and a router without a successor remains master. There is no
-// attempt if all other nodes report that they cannot take over, or that they would serve clients worse.
+// Failover implements api.Backend. It hands over the requested virtual routers, or all that this node is master of.
+//
+// VRRP backups send no adverts, so the only way to find out whether one will take over is to try. This node keeps the
+// VIPs in the meantime, and stays master of any router that finds no successor. It doesn't try at all if every other
+// node reports that it can't take over or, unless the request is forced, that it would serve clients worse.
 func (p *Procedures) Failover(ctx context.Context, request api.FailoverRequest) (api.FailoverResult, error) {
 	success := journal.Event{
 		Subject: "failover",
@@ -40,19 +42,21 @@ func (p *Procedures) Failover(ctx context.Context, request api.FailoverRequest) 
 	})
 }
 
-// byShutdown replaces the caller in the journal if the host shuts down.
+// byShutdown is what the journal shows instead of the caller's name when a host shutdown causes the failover.
 const byShutdown = "a reboot or shutdown of the host"
 
-// plan is what a request of an operator moves.
+// plan lists the virtual routers that a failover or failback command is going to move, and those that it can't.
 type plan struct {
-	give, take []config.VRRP  // the routers that this node hands over, and that it takes back
-	problems   []api.Handover // of the routers that cannot move now
-	refused    string         // why nothing is tried
-	shutdown   bool           // the host shuts down, so this node takes nothing back
+	give, take []config.VRRP  // the routers to hand over, and the routers to take from their master
+	problems   []api.Handover // one for each router that can't move right now
+	refused    string         // if set, why the whole command is refused
+	shutdown   bool           // the host is shutting down, so this node must not take anything back
 }
 
-// carryOut handles a request of an operator, and reports its result. The argument event is what the journal gets
-// if all routers have moved.
+// carryOut runs a failover or failback command. It waits for other operations to finish, calls choose to decide what to
+// move, moves it, and records the outcome. event is the journal entry for complete success, which carryOut rewords if
+// the command fails or is interrupted. With force, it neither waits for health checks first nor watches the new master
+// afterward.
 func (p *Procedures) carryOut(
 	ctx context.Context, event journal.Event, force bool, choose func(*Snapshot) (plan, error),
 ) (api.FailoverResult, error) {
@@ -104,7 +108,8 @@ func (p *Procedures) carryOut(
 	return result, err
 }
 
-// give hands over the routers of a plan.
+// give hands over the virtual routers in plan.give. Unless the host is shutting down, it marks the results of those
+// that prefer this node as awaiting a failback.
 func (p *Procedures) give(ctx context.Context, plan plan) ([]api.Handover, error) {
 	if plan.shutdown {
 		results, _, err := p.resign(ctx, plan.give)
@@ -130,8 +135,9 @@ func (p *Procedures) give(ctx context.Context, plan plan) ([]api.Handover, error
 var onlyAnycast = "this node has only anycast addresses, which have no master" +
 	phrase.Remedy("haldir maintenance on withdraws them")
 
-// mastersToHandOver returns the routers for which this node is master. If any names are given, it returns only those
-// routers. If they cannot be handed over, it returns the reason.
+// mastersToHandOver returns the virtual routers that this node is master of, limited to the given router or block names
+// if there are any. If there's nothing to hand over, or a router is configured on this node only, refused says so
+// instead. An unknown name is an error.
 func (s *Snapshot) mastersToHandOver(names []string) (masters []config.VRRP, refused string, err error) {
 	wanted := make(map[string]bool)
 	for _, name := range names {

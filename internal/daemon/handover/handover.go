@@ -17,7 +17,8 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Offer hands routers over in the background, without a request of an operator.
+// Offer hands the given virtual routers over in the background and logs the result. It's for handovers that the master
+// starts on its own, for example because a unit won't start or a better node is waiting.
 func (p *Procedures) Offer(routers []config.VRRP) {
 	if len(routers) == 0 {
 		return
@@ -34,14 +35,14 @@ func (p *Procedures) Offer(routers []config.VRRP) {
 	})
 }
 
-// PrepareStop moves the resources of the given routers away before the node stops. It returns when that is done, or
-// when ctx ends.
+// PrepareStop moves the given virtual routers' cloud addresses and systemd units off this node before haldir stops. It
+// returns when they have moved, when desired.MoveTimeout has passed, or when ctx is done.
 func (p *Procedures) PrepareStop(ctx context.Context, routers []config.VRRP) {
 	_, _, _, _ = p.leave(ctx, routers, resource.Shutdown) // the node stops anyway
 }
 
-// handOver hands routers over, and reads the result back. It takes back the addresses for which the successor does not
-// answer.
+// handOver hands the given virtual routers over and returns the verified result for each. If the new master doesn't
+// answer for a VIP, this node takes that router back where it can.
 func (p *Procedures) handOver(ctx context.Context, routers []config.VRRP) ([]api.Handover, error) {
 	results, lost, err := p.resign(ctx, routers)
 	if err != nil {
@@ -53,15 +54,17 @@ func (p *Procedures) handOver(ctx context.Context, routers []config.VRRP) ([]api
 	return results, p.takeBack(ctx, lost, results)
 }
 
-// resign hands routers over, and reads the result back. The result lost lists the routers that this node should take
-// back, because no host answers for one of their addresses.
+// resign hands the given virtual routers over and returns the verified result for each. Unlike handOver, it takes
+// nothing back. Instead, lost lists the routers that the caller should take back because no host answers for one of
+// their VIPs.
 func (p *Procedures) resign(
 	ctx context.Context, routers []config.VRRP,
 ) (results []api.Handover, lost []config.VRRP, err error) {
 	if err := p.awaitSettled(ctx, routers); err != nil {
 		return nil, nil, fmt.Errorf("waiting for a successor: %w", err)
 	}
-	copyErr := p.node.CopyConnections(ctx) // before the units stop, because clients wait from then on
+	// Copy the connection table before the units stop, because clients have to wait from then on.
+	copyErr := p.node.CopyConnections(ctx)
 	routers, problems, endLeave, err := p.leave(ctx, routers, resource.Planned)
 	defer endLeave()
 	if err != nil {
@@ -99,6 +102,7 @@ func (p *Procedures) resign(
 	return append(problems, results...), lost, nil
 }
 
+// textOf returns err's message, or "" if err is nil.
 func textOf(err error) string {
 	if err == nil {
 		return ""
@@ -106,8 +110,9 @@ func textOf(err error) string {
 	return err.Error()
 }
 
-// leave waits until the resources of the routers have moved, or until the deadline of the leave. It returns the
-// routers that can be handed over now, and a problem for each remaining one. The function endLeave is never nil.
+// leave moves the virtual routers' cloud addresses and systemd units off this node, and waits up to desired.MoveTimeout
+// for that. It returns the routers that are ready to be handed over, and a problem for each one that has to stay. The
+// caller must call endLeave, which is never nil, once the handover is over.
 func (p *Procedures) leave(
 	ctx context.Context, routers []config.VRRP, cause resource.Cause,
 ) (ready []config.VRRP, problems []api.Handover, endLeave func(), err error) {
@@ -145,7 +150,8 @@ func (p *Procedures) leave(
 	return ready, problems, endLeave, nil
 }
 
-// resourcesMoved reports whether the resources of all given blocks have moved away.
+// resourcesMoved reports whether, for all the named [[vrrp]] blocks, the successor has taken the cloud addresses and
+// the systemd units have stopped on this node.
 func (s *Snapshot) resourcesMoved(blocks []string) bool {
 	for _, name := range blocks {
 		if r := s.Resources[name]; r.Pending != "" || r.Unstopped != "" {
@@ -155,8 +161,8 @@ func (s *Snapshot) resourcesMoved(blocks []string) bool {
 	return true
 }
 
-// whyStays returns what keeps a router here after the deadline of its leave; empty if nothing does. A master of last
-// resort hands over even if its resources have not stopped.
+// whyStays returns why this node must stay master of v after the time for moving its cloud addresses and systemd units
+// has run out, or "" if it can hand over. A master of last resort hands over even if its units haven't stopped.
 func (s *Snapshot) whyStays(v config.VRRP) string {
 	var pending, unstopped string
 	for _, name := range s.MovingWith(v) {
@@ -169,19 +175,21 @@ func (s *Snapshot) whyStays(v config.VRRP) string {
 	return cmp.Or(pending, unstopped)
 }
 
-// hasEnded reports whether a handover that began at the given time has ended, with or without success.
+// hasEnded reports whether the role r shows that a handover that started at began is over, successfully or not.
 func hasEnded(r desired.Role, began time.Time) bool {
 	if r.State == vrrp.Master {
-		return r.Since.After(began) // a mastership from the same instant is the one that is being handed over
+		// If the role dates from exactly began, it's the one that is being handed over, not a return to master.
+		return r.Since.After(began)
 	}
-	releasing := r.State == vrrp.Backup && r.Release.Pending // until the successor has announced the addresses
+	releasing := r.State == vrrp.Backup && r.Release.Pending // until the successor has announced the VIPs
 	underway := r.State == vrrp.Leaving || releasing
 	roleChanged := !r.Since.Before(began)
 	return roleChanged && !underway
 }
 
-// readBack reads the result of a handover from the speaker, the host and the network. The result lost lists the
-// routers that this node should take back.
+// readBack verifies a handover that started at began, and returns a result for each virtual router. It checks that this
+// node is a backup without the VIPs, that the speaker has heard the new master, and that some host has announced the
+// VIPs or answers for them. lost lists the routers that this node should take back because no host answers.
 func (p *Procedures) readBack(
 	ctx context.Context, routers []config.VRRP, roles map[string]desired.Role, began time.Time,
 ) (results []api.Handover, lost []config.VRRP, err error) {
@@ -222,7 +230,8 @@ func (p *Procedures) readBack(
 	return results, lost, nil
 }
 
-// whyNotHandedOver returns the problem with a handover; empty if the router is a backup without addresses.
+// whyNotHandedOver returns what went wrong with the handover of v, judging by this node's role and the addresses on its
+// interfaces. It returns "" if this node is a backup and has removed the VIPs.
 func whyNotHandedOver(v config.VRRP, r desired.Role, present []netif.PresentAddress) string {
 	switch {
 	case r.State == vrrp.Master && r.Reason == vrrp.ReasonHandoverTimeout:

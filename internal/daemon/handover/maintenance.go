@@ -23,12 +23,14 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// StillNeeded is the reason to refuse a maintenance if no other node can take over.
+// StillNeeded is the reason given for refusing "maintenance on" when no other node can take over.
 const StillNeeded = "this node is still needed"
 
-// wouldPreempt is the reason to refuse the end of a maintenance.
+// wouldPreempt is the reason given for refusing "maintenance off" when this node would take over and serve clients
+// worse.
 const wouldPreempt = "this node is meant to take over, but clients would be worse off"
 
+// endPostponed is the problem that's reported when a timed maintenance has expired but can't end safely.
 var endPostponed = problems.Kind{
 	Log:    "the time of the maintenance is over, but it continues",
 	Level:  slog.LevelWarn,
@@ -36,7 +38,8 @@ var endPostponed = problems.Kind{
 	After:  phrase.Remedy("fix that, or run haldir maintenance off --force"),
 }
 
-// Validate returns a request with a reason that is safe to store, or why the request is wrong.
+// Validate checks a maintenance request and returns it with its Reason sanitized for storage. If the request is
+// invalid, the error wraps api.ErrInvalid.
 func Validate(request api.MaintenanceRequest) (api.MaintenanceRequest, error) {
 	if len(request.Reason) > api.MaxReason {
 		return request, fmt.Errorf("%w: the reason has %d octets, more than %d",
@@ -51,7 +54,8 @@ func Validate(request api.MaintenanceRequest) (api.MaintenanceRequest, error) {
 	return request, nil
 }
 
-// Maintenance switches the maintenance of this node on or off.
+// Maintenance turns this node's maintenance mode on or off. Unless the request is forced, it refuses if clients would
+// be worse off, and gives the reason in the result's Refused field rather than as an error.
 func (p *Procedures) Maintenance(ctx context.Context, request api.MaintenanceRequest) (api.MaintenanceResult, error) {
 	request, err := Validate(request)
 	if err != nil {
@@ -60,6 +64,7 @@ func (p *Procedures) Maintenance(ctx context.Context, request api.MaintenanceReq
 	if request.On {
 		return p.maintenanceOn(ctx, request)
 	}
+	// Cancel any waiting "maintenance on" first, because it may be holding the lock.
 	p.pending.callOff()
 	release, err := p.TakeTurn(ctx)
 	if err != nil {
@@ -78,7 +83,8 @@ func (p *Procedures) Maintenance(ctx context.Context, request api.MaintenanceReq
 	return p.maintenanceOff(ctx)
 }
 
-// whyNotRejoin returns the virtual routers whose clients would be worse off after the end of the maintenance.
+// whyNotRejoin returns a problem for each virtual router whose clients would be worse off if this node left maintenance
+// mode.
 func (p *Procedures) whyNotRejoin(ctx context.Context) ([]api.Handover, error) {
 	s, err := p.runningSnapshot(ctx)
 	if err != nil {
@@ -93,8 +99,9 @@ func (p *Procedures) whyNotRejoin(ctx context.Context) ([]api.Handover, error) {
 	return s.judge().checkRejoining(), nil
 }
 
-// awaitStart waits for the turn of a maintenance and for the end of the elections, unless the maintenance is switched
-// off before.
+// awaitStart waits until a "maintenance on" request can start: no other operation is running and, unless force is set,
+// the elections and first health checks are over. On success, the caller holds the TakeTurn lock and must call release.
+// It returns ErrCalledOff if "maintenance off" arrives during the wait.
 func (p *Procedures) awaitStart(ctx context.Context, force bool) (s Snapshot, release func(), err error) {
 	ctx, leave := p.pending.enter(ctx)
 	defer leave()
@@ -117,8 +124,8 @@ func (p *Procedures) awaitStart(ctx context.Context, force bool) (s Snapshot, re
 // isAnyMaster reports whether this node is master of any virtual router.
 func (s *Snapshot) isAnyMaster() bool { return slices.ContainsFunc(s.Routers, s.IsMaster) }
 
-// EndOverdue ends a maintenance whose time is over, in the background. It must be called once a second, so that a
-// failed or refused attempt is repeated.
+// EndOverdue ends maintenance mode in the background if m has expired. The director must call it once a second, so that
+// an attempt that fails or is refused gets retried.
 func (p *Procedures) EndOverdue(m *api.Maintenance, now time.Time) {
 	overdue := m != nil && timex.Reached(m.Until, now)
 	if !overdue || p.Busy() {
@@ -136,9 +143,10 @@ func (p *Procedures) EndOverdue(m *api.Maintenance, now time.Time) {
 	})
 }
 
-// maintenanceOn hands over all virtual routers, and then excludes this node from the election. The file is written
-// before the handover, so that a full disk changes nothing. It takes effect only afterwards: if the director crashes
-// before, the node stays in the election.
+// maintenanceOn hands over all virtual routers and then takes this node out of the election.
+//
+// The maintenance file is staged before the handover, so that a full disk makes the request fail before anything has
+// moved. It's only committed afterward, so if the director crashes in between, the node stays in the election.
 func (p *Procedures) maintenanceOn(
 	ctx context.Context, request api.MaintenanceRequest,
 ) (result api.MaintenanceResult, err error) {
@@ -152,7 +160,7 @@ func (p *Procedures) maintenanceOn(
 		next.Until = next.Since.Add(request.For.Duration())
 	}
 	if s.Maintenance != nil {
-		next.Since = s.Maintenance.Since // only the reason and the end change
+		next.Since = s.Maintenance.Since // already in maintenance, so only the reason and end time change
 	}
 
 	needsSuccessor := !request.Force && s.Maintenance == nil
@@ -200,8 +208,9 @@ func (p *Procedures) maintenanceOn(
 	return p.enterMaintenance(ctx, next, result, request.Force)
 }
 
-// enterMaintenance takes this node out of the election. If this node has just become master and no other node takes
-// over, the maintenance ends again, unless force is set.
+// enterMaintenance takes this node out of the election and waits for that to take effect. If this node had become
+// master in the meantime and no other node takes over, it turns maintenance mode off again and returns a refusal,
+// unless force is set.
 func (p *Procedures) enterMaintenance(
 	ctx context.Context, m *api.Maintenance, result api.MaintenanceResult, force bool,
 ) (api.MaintenanceResult, error) {
@@ -220,12 +229,14 @@ func (p *Procedures) enterMaintenance(
 	return refuse(result, orphaned), err
 }
 
-// refuse returns the result of a maintenance that is refused because of some virtual routers.
+// refuse turns r into a refusal of "maintenance on" with the reason StillNeeded. It keeps the handovers in r and adds
+// the virtual routers that caused the refusal.
 func refuse(r api.MaintenanceResult, because []api.Handover) api.MaintenanceResult {
 	return api.MaintenanceResult{Refused: StillNeeded, Handovers: append(r.Handovers, because...)}
 }
 
-// masterAgain returns the virtual routers of which this node is master now, according to the speaker.
+// masterAgain asks the speaker which virtual routers this node is master of, and returns a problem for each. It's
+// called after handing everything over, to catch routers that have come back.
 func (p *Procedures) masterAgain(ctx context.Context) (master []api.Handover, err error) {
 	state, err := p.node.SpeakerState(ctx)
 	if err != nil {
@@ -240,18 +251,20 @@ func (p *Procedures) masterAgain(ctx context.Context) (master []api.Handover, er
 }
 
 const (
-	// electionInterval is how often awaitElection checks whether the elections are over, if nothing changes.
+	// electionInterval is how often awaitElection rechecks whether the elections are over while the node's state
+	// doesn't change.
 	electionInterval = 50 * time.Millisecond
-	// shortFailure is how long awaitElection waits for a failed link to come back. After that this node
-	// cannot become master, so it is not needed.
+	// shortFailure is how long awaitElection waits for a failed link to come back. After that, it assumes that this
+	// node can't become master and so isn't needed.
 	shortFailure = 3 * time.Second
-	// replacedIntervals is after how many advert intervals every backup has replaced a silent master. The additional
-	// interval covers the longest skew time.
+	// replacedIntervals is the number of advert intervals after which any backup will have replaced a silent master.
+	// The extra interval covers the longest possible skew time.
 	replacedIntervals = vrrpstate.MasterDownIntervals + 1
 )
 
-// awaitElection returns the state of the node once the elections are over, or at once if force is set. Just after a
-// start or a short link failure, this node may not be master yet, although no other node can be.
+// awaitElection waits until no election that this node might win is in progress, and returns the node's state. With
+// force, it returns immediately. Maintenance has to wait for this because, just after startup or a short link failure,
+// this node may not be master yet even though it's the only one that can be.
 func (p *Procedures) awaitElection(ctx context.Context, force bool) (Snapshot, error) {
 	for {
 		s, err := p.runningSnapshot(ctx)
@@ -282,8 +295,8 @@ func (p *Procedures) awaitElection(ctx context.Context, force bool) (Snapshot, e
 	}
 }
 
-// forgetSilentMasters keeps in a snapshot only the masters that still advertise, if nothing else is known of the
-// other nodes.
+// forgetSilentMasters reduces s.Masters to the masters that are still sending adverts. It only does so if no other
+// node's status messages are known, because adverts are then the only sign that another node can serve.
 func (p *Procedures) forgetSilentMasters(ctx context.Context, s *Snapshot) error {
 	if len(s.Peers) > 0 || len(s.Masters) == 0 {
 		return nil
@@ -305,8 +318,8 @@ func (p *Procedures) forgetSilentMasters(ctx context.Context, s *Snapshot) error
 	return nil
 }
 
-// joinedSince reports whether a virtual router has joined the election since a snapshot, according to the speaker.
-// That happens just after a tracker has come up.
+// joinedSince asks the speaker whether any virtual router has joined the election since the snapshot s was taken. That
+// happens just after a tracker comes up.
 func (p *Procedures) joinedSince(ctx context.Context, s *Snapshot) (bool, error) {
 	aboutToJoin := func(router string) bool {
 		return s.Roles[router].State == vrrp.Init && s.Ineligible(router) == ""
@@ -325,12 +338,12 @@ func (p *Procedures) joinedSince(ctx context.Context, s *Snapshot) (bool, error)
 	return slices.ContainsFunc(state.Routers, takesPart), nil
 }
 
-// electing reports whether this node might still win an ongoing election of a virtual router.
+// electing reports whether any virtual router has an election in progress that this node might still win.
 func (s *Snapshot) electing() bool {
 	return s.Maintenance == nil && slices.ContainsFunc(s.Own, s.mightWin)
 }
 
-// mightWin reports whether the election of one virtual router is ongoing, and this node might still win it.
+// mightWin reports whether r's election is still in progress and this node might win it.
 func (s *Snapshot) mightWin(r vrrp.RouterConfig) bool {
 	role := s.Roles[r.Name]
 	if role.State == vrrp.Init && s.Ineligible(r.Name) == vrrp.ReasonWaiting {
@@ -356,8 +369,9 @@ func (s *Snapshot) mightWin(r vrrp.RouterConfig) bool {
 	return s.Now.Before(end)
 }
 
-// unservedRouters returns a problem for each virtual router that no other node is known to serve, while only a tracker
-// keeps this node out of its election. That tracker may be about to come up.
+// unservedRouters returns a problem for each virtual router that no other node is known to be able to serve, and for
+// which only a tracker makes this node ineligible. This node still counts as needed there, because the tracker may be
+// about to come up.
 func (s *Snapshot) unservedRouters() (problems []api.Handover) {
 	for _, r := range s.Own {
 		role := s.Roles[r.Name]
@@ -372,20 +386,21 @@ func (s *Snapshot) unservedRouters() (problems []api.Handover) {
 	return problems
 }
 
-// servedElsewhere reports whether another node is master of a virtual router, or can be. A master that sends only
-// adverts, such as keepalived, counts while it advertises, if no other director was ever heard.
+// servedElsewhere reports whether another node is master of the named virtual router or could become master. If no
+// other node's status messages have been heard, a master that only sends adverts (such as keepalived) counts for as
+// long as it advertises.
 func (s *Snapshot) servedElsewhere(router string) bool {
 	if len(s.Peers) == 0 {
 		return len(s.Masters) > 0
 	}
 	return s.elsewhere(router, func(member eligibility.Member, hindrances eligibility.Hindrances) bool {
-		// Only ineligibility counts. This node does not serve, so clients cannot be worse off with the other one.
+		// Only ineligibility counts. This node isn't serving, so clients can't be worse off with the other node.
 		return member.Master || len(hindrances.Ineligible()) == 0
 	})
 }
 
-// elsewhere reports whether a condition holds for a virtual router on another director that is neither silent nor
-// leaving.
+// elsewhere reports whether the predicate holds is true for any other node that takes part in the named virtual router.
+// It skips nodes that are silent or leaving.
 func (s *Snapshot) elsewhere(router string, holds func(eligibility.Member, eligibility.Hindrances) bool) bool {
 	facts := s.Inputs.Facts()
 	r := facts.Router(router)
@@ -401,7 +416,8 @@ func (s *Snapshot) elsewhere(router string, holds func(eligibility.Member, eligi
 	return false
 }
 
-// exclude starts a maintenance, or ends it if m is nil.
+// exclude turns maintenance mode on in the director, or off if m is nil, and clears the problems reported about the
+// previous state. It doesn't touch the maintenance file.
 func (p *Procedures) exclude(ctx context.Context, m *api.Maintenance) error {
 	if err := p.node.Exclude(ctx, m); err != nil {
 		return err
@@ -411,8 +427,9 @@ func (p *Procedures) exclude(ctx context.Context, m *api.Maintenance) error {
 	return nil
 }
 
-// awaitMaintenance waits until no virtual router is in an election and no anycast address lingers, and verifies that.
-// It returns the virtual routers that now have no master, because this node left them and no other node took over.
+// awaitMaintenance waits until all virtual routers have left the election and no anycast VIP is lingering. It then
+// verifies this with the speaker and the kernel, and fills in result. It returns the virtual routers that are left
+// without a master because this node resigned and no other node took over.
 func (p *Procedures) awaitMaintenance(
 	ctx context.Context, result *api.MaintenanceResult,
 ) (orphaned []api.Handover, err error) {
@@ -459,7 +476,7 @@ func (p *Procedures) awaitMaintenance(
 	return orphaned, nil
 }
 
-// isAnycast reports whether an address of the host is a configured anycast address.
+// isAnycast reports whether an address on one of this host's interfaces is a configured anycast VIP.
 func (s *Snapshot) isAnycast(a netif.PresentAddress) bool {
 	for _, block := range s.Config.Anycast {
 		if block.Interface == a.Interface && slices.Contains(block.Addresses, a.Prefix.Addr()) {
@@ -469,7 +486,7 @@ func (s *Snapshot) isAnycast(a netif.PresentAddress) bool {
 	return false
 }
 
-// anycastAddresses returns the value of api.MaintenanceResult.Anycast.
+// anycastAddresses returns all the anycast VIPs in a config, for api.MaintenanceResult.Anycast.
 func anycastAddresses(c *config.Config) (all []netip.Addr) {
 	for _, block := range c.Anycast {
 		all = append(all, block.Addresses...)
@@ -477,13 +494,14 @@ func anycastAddresses(c *config.Config) (all []netip.Addr) {
 	return all
 }
 
-// maintenanceOff removes the maintenance file, returns this node to the election, and reads the result back.
+// maintenanceOff removes the maintenance file, returns this node to the election, and asks the speaker whether that
+// worked. The caller must hold the TakeTurn lock.
 func (p *Procedures) maintenanceOff(ctx context.Context) (result api.MaintenanceResult, err error) {
 	s, err := p.runningSnapshot(ctx)
 	if err != nil {
 		return result, err
 	}
-	// A file that could not be read might exist, so maintenance might be on.
+	// If the maintenance file couldn't be read at startup, it might exist, so don't claim that maintenance was off.
 	known := p.env.Problems.Err(maintenanceUnknown) == nil
 	result.WasOff = known && s.Maintenance == nil
 	if err := statefile.Remove(p.state.Path(MaintenanceFile)); err != nil {

@@ -16,15 +16,16 @@ import (
 // MaintenanceFile is the file in the state directory that exists while this node is in maintenance.
 const MaintenanceFile = "maintenance.json"
 
+// maintenanceUnknown is the problem that's reported when MaintenanceFile can't be read at startup.
 var maintenanceUnknown = problems.Kind{
 	Log:    "cannot find out whether this node is in maintenance",
 	Level:  slog.LevelError,
 	Before: "cannot tell whether this node is in maintenance: ",
 }
 
-// LoadMaintenance finds out whether this node was in maintenance before a restart. Only the
-// existence of the file counts, so that an operator can create an empty one. If the disk does not
-// answer, this node joins the election: a pair must not lose its last master to a slow disk.
+// LoadMaintenance reads MaintenanceFile at startup and returns the maintenance that's in effect, or nil if there is
+// none. It's enough for the file to exist, so an operator can create an empty one. If the disk doesn't respond, this
+// node joins the election, because a pair must not lose its last master to a slow disk.
 func (p *Procedures) LoadMaintenance() *api.Maintenance {
 	path := p.state.Path(MaintenanceFile)
 	read := func() (*api.Maintenance, error) { return readMaintenance(path) }
@@ -41,6 +42,8 @@ func (p *Procedures) LoadMaintenance() *api.Maintenance {
 	return m
 }
 
+// readMaintenance reads the maintenance file at path, and returns nil if it doesn't exist. If the file exists but its
+// content can't be loaded, it returns both a maintenance and the error.
 func readMaintenance(path string) (*api.Maintenance, error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -1,6 +1,24 @@
-// Package handover moves roles between the nodes on purpose: for a failover, a failback, a maintenance or a stop, and
-// when a master offers its role to a better node. Its procedures wait for the network, so they run outside the
-// director's loop, one at a time. Each reads its result back before it reports success.
+// Package handover moves VIPs between the nodes on purpose. It implements haldir failover, failback and maintenance,
+// prepares for a stop or a reboot, and carries out the handovers that a master starts on its own.
+//
+// Each of these operations is a "procedure": a method of [Procedures] that waits for the network and therefore runs
+// outside the director's loop. A procedure reads the node's state as a [Snapshot] and acts through the [Node]
+// interface. Only one moves VIPs at a time, namely the one that holds the lock called the "turn".
+//
+// # The steps of a handover
+//
+//   - Compare the nodes, and refuse if the successor (the node that would become master) can't take over or would serve
+//     clients worse. See the type judge.
+//   - Wait until the successor has been backup for a moment, and send it the IPVS connection table.
+//   - Move the resources, which are cloud addresses and systemd units. Package resource calls this phase a "leave".
+//   - Tell the speaker to resign. If no other node takes over, this node stays master.
+//   - Read the result back from the speaker, the kernel and the network before reporting success.
+//
+// If no host answers for a VIP afterward, or the successor soon reports that it isn't serving clients, this node takes
+// the VIPs back where it can.
+//
+// In this package, "router" means a virtual router, and "block" means the [[vrrp]] table that defines it.
+// docs/reference/pair.md describes the behavior that operators see.
 package handover
 
 import (
@@ -26,40 +44,42 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// slack is added to the time that a request waits for the end of its handovers.
+// slack is a safety margin for the timeouts with which a request waits for its handovers to finish.
 const slack = 5 * time.Second
 
-// Node is what the procedures need of the director. The methods that change something fail with nodeview.ErrStopping if
-// the node stops.
+// Node is the interface through which handovers read and change the director's state. Resign, Reclaim, Exclude and
+// Withdraw return nodeview.ErrStopping while haldir is stopping.
 type Node interface {
-	// Snapshot returns the present state.
+	// Snapshot returns a copy of the node's current state.
 	Snapshot(ctx context.Context) (Snapshot, error)
-	// Leave begins to move the resources of some blocks to a successor, also while the node stops. The function
-	// endLeave ends that.
+	// Leave starts moving the cloud addresses and systemd units of the named [[vrrp]] blocks off this node. It also
+	// works while haldir is stopping. Call endLeave when the handover is over, whether or not it succeeded.
 	Leave(ctx context.Context, blocks []string, l resource.Leave) (endLeave func(), err error)
-	// CopyConnections sends the table of IPVS to the other nodes, if the connection sync is configured. It waits for a
-	// limited time, and returns why the copy is not complete.
+	// CopyConnections sends the IPVS connection table to the other nodes, if the connection sync is configured. It only
+	// waits for a limited time, and returns an error if the copy is incomplete.
 	CopyConnections(ctx context.Context) error
-	// CountConnections counts the open connections of routers, by name.
+	// CountConnections counts the open connections to each virtual router's VIPs. The result is keyed by router name.
 	CountConnections(ctx context.Context, routers []config.VRRP) (map[string]linger.Open, error)
-	// Resign makes the speaker hand routers over.
+	// Resign tells the speaker to hand the named virtual routers over to another node. It doesn't wait for the result.
 	Resign(ctx context.Context, routers []string) error
-	// Reclaim makes the speaker preempt the master of routers that it has handed over.
+	// Reclaim tells the speaker to preempt the master of the named virtual routers, even though this node handed them
+	// over earlier.
 	Reclaim(ctx context.Context, routers []string) error
-	// ForcePreemption makes routers preempt without delay, whatever their configuration is, until the function undo is
-	// called.
+	// ForcePreemption makes the named virtual routers preempt immediately, regardless of preempt and preempt_delay,
+	// until undo is called.
 	ForcePreemption(ctx context.Context, routers []string) (undo func(), err error)
-	// Exclude keeps this node out of all elections. A nil argument ends that.
+	// Exclude puts this node into maintenance mode, which keeps it out of all elections. If m is nil, it ends
+	// maintenance mode.
 	Exclude(ctx context.Context, m *api.Maintenance) error
-	// Withdraw withdraws the anycast addresses until a time, because the host shuts down.
+	// Withdraw withdraws the anycast VIPs until the given time, because the host is shutting down.
 	Withdraw(ctx context.Context, until time.Time) error
-	// AwaitHost waits until the host has followed the present roles.
+	// AwaitHost waits until the current VRRP roles have been applied to the kernel, such as by adding or removing VIPs.
 	AwaitHost(ctx context.Context) (apply.Outcome, error)
-	// SpeakerState reads the state of the routers from the speaker.
+	// SpeakerState asks the speaker process for the current state of its virtual routers.
 	SpeakerState(ctx context.Context) (speaker.State, error)
 }
 
-// Host reads the result of a handover from the kernel and the network. apply.Host describes the methods.
+// Host queries the kernel and the network, so that a handover can verify its result. See apply.Host for the methods.
 type Host interface {
 	Addresses(ctx context.Context) ([]netif.PresentAddress, error)
 	Links(ctx context.Context) ([]netif.Link, error)
@@ -68,32 +88,38 @@ type Host interface {
 	) (map[netip.Addr]string, error)
 }
 
-// Snapshot is the state of the node at one moment.
+// Snapshot is a copy of the node's state at one moment, which is safe to read outside the director's loop.
 type Snapshot struct {
 	nodeview.View
-	Inputs    eligibility.Inputs         // with only the directors that this node trusts
-	Resources map[string]resource.Report // by block name
-	Lingers   linger.State
-	// Announced is, by router, the time since which another station has announced all its addresses.
+	Inputs    eligibility.Inputs         // for comparing the nodes; includes only trusted nodes' messages
+	Resources map[string]resource.Report // the state of cloud addresses and units, by [[vrrp]] block name
+	// Lingers says which VIPs' connections are finishing on the old master.
+	Lingers linger.State
+	// Announced holds, by virtual router name, the time since which another host has announced all of that router's
+	// VIPs.
 	Announced map[string]time.Time
 }
 
-// Procedures moves the roles of one node. It is safe for concurrent use.
+// Procedures carries out one node's planned VIP moves: failover, failback, maintenance and shutdown. It's safe for
+// concurrent use.
 type Procedures struct {
-	node    Node
-	host    Host
-	env     nodeview.Env
-	state   *statefile.Folder
-	turn    syncx.Turn // a lock that the running procedure holds
+	node  Node
+	host  Host
+	env   nodeview.Env
+	state *statefile.Folder
+	turn  syncx.Turn // the lock that lets only one operation run at a time
+	// pending holds the "maintenance on" requests that are still waiting to start.
 	pending pendingRequests
 }
 
-// New returns the procedures of a node. The folder state outlives a reboot.
+// New returns the Procedures for a node. The maintenance file is kept in the state directory, which must survive a
+// reboot.
 func New(n Node, host Host, state *statefile.Folder, env nodeview.Env) *Procedures {
 	return &Procedures{node: n, host: host, env: env, state: state, turn: syncx.NewTurn()}
 }
 
-// TakeTurn waits until no procedure runs, and keeps others waiting until the function release is called.
+// TakeTurn waits until no other failover, failback or maintenance operation is running, and then blocks new ones until
+// release is called.
 func (p *Procedures) TakeTurn(ctx context.Context) (release func(), err error) {
 	if err := p.turn.Take(ctx); err != nil {
 		return nil, fmt.Errorf("waiting for another operation: %w", err)
@@ -101,10 +127,10 @@ func (p *Procedures) TakeTurn(ctx context.Context) (release func(), err error) {
 	return p.turn.Release, nil
 }
 
-// Busy reports whether a procedure runs.
+// Busy reports whether an operation such as a failover is running, so that TakeTurn would have to wait.
 func (p *Procedures) Busy() bool { return p.turn.Taken() }
 
-// runningSnapshot returns the state of the node. It fails with nodeview.ErrStopping if the node is stopping.
+// runningSnapshot returns the node's current state, or nodeview.ErrStopping if haldir is stopping.
 func (p *Procedures) runningSnapshot(ctx context.Context) (Snapshot, error) {
 	s, err := p.node.Snapshot(ctx)
 	if err == nil && s.Stopping {
@@ -113,7 +139,7 @@ func (p *Procedures) runningSnapshot(ctx context.Context) (Snapshot, error) {
 	return s, err
 }
 
-// await waits until done returns true for the state of the node.
+// await takes a new snapshot whenever the node's state changes, and returns the first one for which done is true.
 func (p *Procedures) await(ctx context.Context, done func(Snapshot) bool) (Snapshot, error) {
 	for {
 		s, err := p.node.Snapshot(ctx)
@@ -129,7 +155,8 @@ func (p *Procedures) await(ctx context.Context, done func(Snapshot) bool) (Snaps
 	}
 }
 
-// awaitRoles waits until done returns true for the state of the node, and then until the host has followed.
+// awaitRoles waits until done is true for the node's state, and then until the VRRP roles have been applied to the
+// kernel.
 func (p *Procedures) awaitRoles(ctx context.Context, done func(Snapshot) bool) (Snapshot, error) {
 	s, err := p.await(ctx, done)
 	if err == nil {
@@ -138,8 +165,9 @@ func (p *Procedures) awaitRoles(ctx context.Context, done func(Snapshot) bool) (
 	return s, err
 }
 
-// awaitMoves waits until the function moved returns true for the role of each router, and then until the host has
-// followed. The result times maps each router to the time at which it moved.
+// awaitMoves waits up to timeout until moved has been true for the role of each virtual router, and the roles have been
+// applied to the kernel. It returns when each router was first seen to have moved, by name, and the last snapshot.
+// After a timeout, times still lists the routers that did move.
 func (p *Procedures) awaitMoves(
 	ctx context.Context, routers []config.VRRP, timeout time.Duration, moved func(desired.Role) bool,
 ) (times map[string]time.Time, last Snapshot, err error) {
@@ -171,7 +199,7 @@ func allDone(all []api.Handover) bool {
 	return !slices.ContainsFunc(all, failed)
 }
 
-// Timeout returns how long the speaker may take to hand some routers over.
+// Timeout returns the longest time that the speaker may need to hand over the given virtual routers.
 func Timeout(routers []config.VRRP) (timeout time.Duration) {
 	for i := range routers {
 		timeout = max(timeout, vrrp.HandoverBound(routers[i].Interval))

@@ -8,12 +8,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 )
 
-// shutdownTimeout is how long anycast addresses stay withdrawn for a shutdown of the host. If haldir still runs after
-// that time, there was no shutdown, and it offers them again.
+// shutdownTimeout is how long anycast VIPs stay withdrawn for a host shutdown. If haldir is still running after that,
+// the shutdown evidently didn't happen, so it offers them again.
 const shutdownTimeout = 5 * time.Minute
 
-// ShutDown prepares a shutdown of the host. It withdraws the anycast addresses, hands over the virtual routers, and
-// returns when the routers have had their time to follow the withdrawal.
+// ShutDown prepares for the host to shut down. It withdraws the anycast VIPs, hands over the virtual routers, and then
+// waits for the anycast linger, which gives the network's routers time to react to the withdrawal.
 func (p *Procedures) ShutDown(ctx context.Context, request api.FailoverRequest) (api.FailoverResult, error) {
 	result := api.FailoverResult{Done: true, By: api.CallerOf(ctx), Handovers: []api.Handover{}}
 	s, err := p.runningSnapshot(ctx)
@@ -37,7 +37,7 @@ func (p *Procedures) ShutDown(ctx context.Context, request api.FailoverRequest) 
 	return result, nil
 }
 
-// withdrawn reports whether no anycast address is offered or lingers.
+// withdrawn reports whether all anycast VIPs are withdrawn and have finished lingering.
 func withdrawn(s Snapshot) bool {
 	for _, offer := range s.Offers {
 		lingers := !offer.Until.IsZero()

@@ -20,29 +20,34 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// checksTimeout is how long a planned step waits for a node that has just started to check its real servers.
+// checksTimeout is how long a command such as haldir failover waits for a newly started node to finish the first health
+// checks of its real servers.
 const checksTimeout = 5 * time.Second
 
-// judge decides whether planned steps may move routers. It holds the facts, which take long to compute for many
-// routers.
+// judge compares the nodes to decide whether a planned step, such as a failover or maintenance, may move a virtual
+// router. It caches the eligibility.Facts because they're slow to compute when there are many routers.
 type judge struct {
 	*Snapshot
 	facts eligibility.Facts
-	// force ignores the lacks, which do not keep a node from taking over.
+	// force ignores problems that would hurt clients but don't stop a node from becoming master; see
+	// hindrance.Hindrance.IsLack.
 	force bool
-	// rejectSilent rules out a successor that sends no messages, although a handover to it might succeed.
+	// rejectSilent rules out a successor that has stopped sending status messages, even though a handover to it might
+	// succeed.
 	rejectSilent bool
 }
 
-// judge returns a judge for a step that is not forced.
+// judge returns a judge that compares the nodes in this snapshot for a command without --force.
 func (s *Snapshot) judge() judge { return judge{Snapshot: s, facts: s.Inputs.Facts()} }
 
-// judgeWith returns a judge for a step that may be forced.
+// judgeWith returns a judge that compares the nodes in this snapshot. If force is set, it accepts a successor that
+// would serve clients worse.
 func (s *Snapshot) judgeWith(force bool) judge {
 	return judge{Snapshot: s, facts: s.Inputs.Facts(), force: force}
 }
 
-// withSuccessor returns the routers that another node might be able to take over, and a problem for each remaining one.
+// withSuccessor splits the given virtual routers into those that another node might be able to take over, and the rest.
+// For each of the rest, it returns a result that explains the problem.
 func (j judge) withSuccessor(routers []config.VRRP) (ready []config.VRRP, problems []api.Handover) {
 	for _, v := range routers {
 		var others []string
@@ -60,8 +65,8 @@ func (j judge) withSuccessor(routers []config.VRRP) (ready []config.VRRP, proble
 	return ready, problems
 }
 
-// checkGiving returns why none of the given nodes should take a router over from this one. The result has no problem if
-// nothing is known against one of them.
+// checkGiving checks whether this node can hand v over to any of the named nodes. The result's Problem is empty if
+// nothing is known against at least one of them. Otherwise it gives the first objection to each node.
 func (j judge) checkGiving(v config.VRRP, nodes ...string) api.Handover {
 	refusal := api.Handover{Router: v.Name}
 	var all []string
@@ -92,11 +97,11 @@ func (j judge) checkGiving(v config.VRRP, nodes ...string) api.Handover {
 	return refusal
 }
 
-// checkTaking returns what clients might lose if this node took a router from its master. The result has no problem if
-// they would lose nothing. Only the election shows whether this node gets the router.
+// checkTaking checks whether clients might be worse off if this node took v from its current master. The result's
+// Problem is empty if they wouldn't. That doesn't guarantee that this node will win the election.
 func (j judge) checkTaking(v config.VRRP) api.Handover {
 	losses := j.facts.LossesOfTaking(j.MovingWith(v), j.Config.Node)
-	r := j.facts.Router(v.Name) // it has the trackers of its whole group
+	r := j.facts.Router(v.Name) // includes the trackers of the whole sync group
 	master, _ := r.Master()
 	losses = append(losses, j.facts.Risks(r, master, r.At(j.Config.Node))...)
 	if len(losses) == 0 {
@@ -106,7 +111,8 @@ func (j judge) checkTaking(v config.VRRP) api.Handover {
 	return api.Handover{Router: v.Name, Problem: problem, NeedsForce: true}
 }
 
-// ofGroup collects the hindrances of a router, and then those of the rest of its sync group, which moves with it.
+// ofGroup calls find for v and then for the other members of its sync group, which move with it, and returns all the
+// hindrances found.
 func (j judge) ofGroup(v config.VRRP, find func(eligibility.Router) eligibility.Hindrances) eligibility.Hindrances {
 	all := find(j.facts.Router(v.Name))
 	for _, block := range j.MovingWith(v) {
@@ -118,9 +124,11 @@ func (j judge) ofGroup(v config.VRRP, find func(eligibility.Router) eligibility.
 	return all
 }
 
-// checkRejoining returns a problem for each router that this node is meant to take from its master after a maintenance,
-// but would serve worse. Once the time of the maintenance is over, no operator waits to override a refusal. Then only
-// a known loss counts, and only while no router needs this node.
+// checkRejoining checks whether it's safe to end maintenance mode. It returns a problem for each virtual router that
+// this node would then take from its master but would serve worse.
+//
+// The check is more lenient once the maintenance period (--for) has expired, because no operator is there to override a
+// refusal. In that case only known losses for clients count, and none do if any router needs this node.
 func (j judge) checkRejoining() (problems []api.Handover) {
 	overdue := j.Maintenance != nil && timex.Reached(j.Maintenance.Until, j.Now)
 	if overdue && slices.ContainsFunc(j.Own, j.needsThisNode) {
@@ -131,7 +139,7 @@ func (j judge) checkRejoining() (problems []api.Handover) {
 		s := j.Situation(own.Name)
 		s.Node.State = vrrp.Backup
 		s.Node.Ineligible = j.Priorities[own.Name].IneligibleReason()
-		s.Order = policy.NoOrder // a maintenance ends it
+		s.Order = policy.NoOrder // maintenance cancels any earlier operator command
 		s.Master.Priority = master.Priority
 		if !policy.Decide(s).Replaces() {
 			continue
@@ -147,15 +155,15 @@ func (j judge) checkRejoining() (problems []api.Handover) {
 	return problems
 }
 
-// needsThisNode reports whether a router has no master or a failing one, and this node would win its election.
+// needsThisNode reports whether a virtual router has no master or a failing one, and this node would win its election.
 func (j judge) needsThisNode(own vrrp.RouterConfig) bool {
 	master, served := j.facts.Router(own.Name).Master()
 	here := j.Priorities[own.Name]
 	return (!served || master.Fails()) && here.Eligible && here.Priority > master.Priority
 }
 
-// checksPending reports whether a node that could take a router over has yet to check real servers that the master has
-// checked.
+// checksPending reports whether any node that could take over a virtual router is still waiting for the first health
+// check results of real servers that the master has already checked.
 func (j judge) checksPending() bool {
 	for _, r := range j.facts.Routers {
 		master, served := r.Master()
@@ -173,8 +181,8 @@ func (j judge) checksPending() bool {
 	return false
 }
 
-// awaitChecks returns the state of the node once all candidates have checked their real servers, or after
-// checksTimeout.
+// awaitChecks waits up to checksTimeout until every node that could take over has health check results for its real
+// servers, so that the nodes can be compared. It returns a fresh snapshot, or s if there was nothing to wait for.
 func (p *Procedures) awaitChecks(ctx context.Context, s Snapshot) (Snapshot, error) {
 	if !s.judge().checksPending() {
 		return s, nil
@@ -187,15 +195,15 @@ func (p *Procedures) awaitChecks(ctx context.Context, s Snapshot) (Snapshot, err
 	return p.runningSnapshot(ctx)
 }
 
-// WarnOfLosses logs a warning for each router of this master that no other node can take over without loss. It is for a
-// step that goes ahead all the same, such as a stop.
+// WarnOfLosses logs a warning if this node is master of any of the given virtual routers and no other node can take
+// them over without clients being worse off. It's for steps that go ahead regardless, such as stopping haldir.
 func (p *Procedures) WarnOfLosses(s Snapshot, routers []config.VRRP) {
 	j := s.judge()
 	j.rejectSilent = true
 	masters := slicesx.Filter(routers, s.IsMaster)
 	_, problems := j.withSuccessor(masters)
 	var causes []string
-	names := make(map[string][]string) // by cause
+	names := make(map[string][]string) // router names, by cause
 	for _, h := range problems {
 		causes = slicesx.Include(causes, h.Problem)
 		names[h.Problem] = append(names[h.Problem], h.Router)

@@ -19,13 +19,16 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
-// yieldIntervals is after how many advert intervals a master that does not preempt has given way to a better one.
+// yieldIntervals is how many advert intervals it takes for a master with preempt = false to give way to a node with a
+// higher priority.
 const yieldIntervals = 5
 
-// unanswered returns an address of a router for which no other host answers. It does not ask on an interface without
-// ARP, such as a dummy, because clients reach those addresses by routes.
+// unanswered asks the network for each of v's VIPs by ARP or neighbor discovery, and returns the first one that no
+// other host answers for. It skips interfaces without ARP, such as a dummy, because clients reach those VIPs through
+// routes.
 func (p *Procedures) unanswered(ctx context.Context, v config.VRRP) (address netip.Prefix, found bool) {
-	links, _ := p.host.Links(ctx) // without them, it asks on all interfaces
+	// If the links can't be read, ask on every interface.
+	links, _ := p.host.Links(ctx)
 	for _, prefix := range v.Addresses {
 		vip := prefix.Addr()
 		ifname := v.InterfaceOf(vip)
@@ -41,8 +44,9 @@ func (p *Procedures) unanswered(ctx context.Context, v config.VRRP) (address net
 	return netip.Prefix{}, false
 }
 
-// silenceIsOutage reports whether clients cannot reach an address for which no host answers. That is certain only if
-// the address and the successor are on one segment. Elsewhere a cloud or a router may deliver packets without asking.
+// silenceIsOutage reports whether clients are sure to be cut off from a VIP when no host answers ARP or neighbor
+// discovery for it. That's only certain if the VIP and the new master are on the same network segment. Otherwise, a
+// cloud or an IP router may deliver the packets without asking.
 func silenceIsOutage(v config.VRRP, address netip.Prefix, successor netip.Addr) bool {
 	movedByCloud := v.Move != nil
 	onOtherInterface := v.InterfaceOf(address.Addr()) != v.Interface
@@ -53,15 +57,16 @@ func silenceIsOutage(v config.VRRP, address netip.Prefix, successor netip.Addr) 
 	return multicast || address.Contains(successor.WithZone(""))
 }
 
-// canTakeBack reports whether this node can replace a successor with the given priority at once.
+// canTakeBack reports whether this node could immediately take v back from a new master with the priority successor.
 func (s *Snapshot) canTakeBack(v config.VRRP, successor uint8) bool {
 	exclusive := func(block string) bool { return s.Resources[block].Exclusive }
-	// The successor may still be starting its units, and adds the address only afterwards.
+	// The successor may still be starting its units, and only adds the VIP after that.
 	runsUnits := slices.ContainsFunc(s.MovingWith(v), exclusive)
 	return s.onOrder(v, policy.Master{Priority: successor, RunsUnits: runsUnits}) == policy.Preempt
 }
 
-// onOrder returns what this node would do about a master if an operator ordered it to take a router back.
+// onOrder returns what policy.Decide would have this node do about the given master if an operator told it to take v
+// back.
 func (s *Snapshot) onOrder(v config.VRRP, master policy.Master) policy.Action {
 	situation := s.Situation(v.Name)
 	situation.Order = policy.TakeBack
@@ -69,10 +74,11 @@ func (s *Snapshot) onOrder(v config.VRRP, master policy.Master) policy.Action {
 	return policy.Decide(situation).Action
 }
 
-// successorOf returns the name of the successor, or else its address.
+// successorOf returns the new master's node name, or its address if the name is unknown.
 func successorOf(h api.Handover) string { return cmp.Or(h.Node, h.To) }
 
-// howToReturn returns the end of a problem: where the addresses are, and which command returns them.
+// howToReturn returns text to append to a handover's problem. It says that the VIP stays on the new master, and which
+// command moves it back.
 func (s *Snapshot) howToReturn(v config.VRRP, h api.Handover) string {
 	command := "failover"
 	if s.preferredNode(v) == s.Config.Node {
@@ -82,8 +88,8 @@ func (s *Snapshot) howToReturn(v config.VRRP, h api.Handover) string {
 		successorOf(h), phrase.Remedyf("if clients get no answer, run haldir %s there", command))
 }
 
-// takeBack makes this node master of the lost routers again, and of those that move with them. It adds the outcome to
-// their results.
+// takeBack undoes the handover of the virtual routers in lost, and of those in the same [[vrrp]] blocks and sync
+// groups, by making this node master again. It records the outcome in the matching entries of results.
 func (p *Procedures) takeBack(ctx context.Context, lost []config.VRRP, results []api.Handover) error {
 	s, err := p.node.Snapshot(ctx)
 	if err != nil {
@@ -119,7 +125,9 @@ func (p *Procedures) takeBack(ctx context.Context, lost []config.VRRP, results [
 	return nil
 }
 
-// preempt makes this node master of routers now, whatever preempt and preempt_delay say.
+// preempt makes this node master of the given virtual routers immediately, regardless of the preempt and preempt_delay
+// settings, and returns a result for each. If a router has preempt = false, it keeps forcing preemption for another
+// yieldIntervals, so that the other master has time to give way.
 func (p *Procedures) preempt(
 	ctx context.Context, routers []config.VRRP, resources map[string]resource.Report,
 ) ([]api.Handover, error) {
