@@ -11,24 +11,25 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// offerInterval is how long a master waits before it offers its role to a better node again, for example because a
-// unit did not stop.
+// offerInterval is how long a master waits before it tries again to hand over to a better node, for example because a
+// unit didn't stop the first time.
 const offerInterval = 5 * time.Minute
 
-// Others is what the other directors report about the resources of a block. Unless messages must be signed, other
-// hosts may have forged it.
+// Others is what the other nodes report about a [[vrrp]] block's resources in their status messages. Unless those
+// messages have to be signed, any host could have forged this information.
 type Others struct {
-	Runs    bool // exclusive resources run, or might run, on another node
-	Reports bool // another node reports where the pulled resources are
-	Has     bool // another node has them
-	Asks    bool // the master asks this node to take them
+	Runs    bool // exclusive resources (units) are running on another node, or might be
+	Reports bool // another node reports whether it has the pulled resources (cloud addresses)
+	Has     bool // another node has the pulled resources and isn't handing them on
+	Asks    bool // the master is asking this node to take the pulled resources
 
-	runsOn  string // the node on which they run; empty if that is unknown
-	wants   bool   // another node would replace this master, and waits for the resources here to stop
+	runsOn  string // the node on which the exclusive resources run; empty if that's unknown
+	wants   bool   // another node wants to replace this master, and is waiting for its units to stop
 	problem string // why a successor cannot take the pulled resources
 }
 
-// Hear reads the reports of the other directors. It must be called after each of their messages, and once a second.
+// Hear updates what the Set knows about the other nodes' resources from the status messages in v. Call it after each
+// message and once a second.
 func (s *Set) Hear(v nodeview.View) {
 	s.began = cmp.Or(s.began, v.Now)
 	if s.Empty() {
@@ -53,7 +54,8 @@ func (s *Set) Hear(v nodeview.View) {
 	for name, b := range s.blocks {
 		o := all[name]
 		justStarted := v.Now.Sub(s.began) < peermsg.Silence
-		if b.has(Exclusive) && !heard && justStarted { // no message could have arrived yet
+		// Just after startup, no message may have arrived yet, so assume that the resources are running elsewhere.
+		if b.has(Exclusive) && !heard && justStarted {
 			o = Others{Runs: true}
 		}
 		if o != b.others {
@@ -63,7 +65,8 @@ func (s *Set) Hear(v nodeview.View) {
 	}
 }
 
-// with adds the report of one router of another director.
+// with returns o updated with what the node sender reports about one virtual router. self is this node's name, and
+// pulled says whether the router's block has pulled resources.
 func (o Others) with(r peermsg.Router, sender, self string, pulled bool) Others {
 	if r.Units == peermsg.Here {
 		o.Runs = true
@@ -86,15 +89,17 @@ func (o Others) with(r peermsg.Router, sender, self string, pulled bool) Others 
 	return o
 }
 
-// RunElsewhere reports whether the exclusive resources of a router run on another node, or might.
+// RunElsewhere reports whether the named virtual router's exclusive resources (systemd units) are running on another
+// node, or might be.
 func (s *Set) RunElsewhere(router string) bool {
 	b := s.blocks[config.Block(router)]
 	return b != nil && b.has(Exclusive) && b.others.Runs
 }
 
-// Offer returns the routers that this master should hand over now. These are the routers whose resources it has been
-// failing to get for desired.MoveTimeout, if another node can take over, and those for which a better node waits.
-// It records each offer, so that the next call does not repeat it.
+// Offer returns the virtual routers that this master should hand over on its own initiative. That applies if it has
+// been failing to get a router's resources for desired.MoveTimeout and another node can take over, or if a better node
+// is waiting for the units to stop here. Offer records each router that it returns, so the next call won't return it
+// again right away.
 func (s *Set) Offer(v nodeview.View) []config.VRRP {
 	if s.Empty() {
 		return nil
@@ -105,7 +110,8 @@ func (s *Set) Offer(v nodeview.View) []config.VRRP {
 	})
 }
 
-// offerIfDue reports whether this master should hand over the block now. If so, it records the offer.
+// offerIfDue reports whether this master should hand the block over because a resource keeps failing or a better node
+// is waiting. If so, it records the attempt so that it isn't repeated right away.
 func (b *block) offerIfDue(v nodeview.View) bool {
 	overdue := func(r *resource) bool {
 		return !r.missingSince.IsZero() && v.Now.Sub(r.missingSince) >= desired.MoveTimeout

@@ -20,23 +20,26 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Report is all that others may know about the resources of a block. It is zero for a block without any.
+// Report summarizes the state of one [[vrrp]] block's resources for other packages. It's the zero value for a block
+// without resources.
 type Report struct {
 	Others Others
-	// Exclusive is true if the block has exclusive resources, and Running if one of them might run here.
+	// Exclusive is true if the block has exclusive resources (systemd units), and Running if any of them might be
+	// running on this node.
 	Exclusive, Running bool
-	// Arriving is true while this node has yet to take a pulled resource.
+	// Arriving is true while this node is supposed to have a pulled resource (a cloud address) but hasn't taken it yet.
 	Arriving bool
-	// Settled is true if this node has all resources. Failure is why it cannot get or keep one that it should have;
-	// empty otherwise.
+	// Settled is true if this node has all of the block's resources. Failure is why it can't get or keep one that it
+	// should have, or empty if there's no such problem.
 	Settled bool
 	Failure string
-	// Pending is set while a leave waits for the successor to take the pulled resources, and Unstopped while it waits
-	// for an exclusive resource to stop on this node. Each is the message to show if the deadline passes.
+	// Pending and Unstopped say what a master that's giving up its role is still waiting for. Pending is set until the
+	// successor has taken the pulled resources, and Unstopped until the exclusive resources have stopped on this node.
+	// Each holds the error message to show if the deadline passes.
 	Pending, Unstopped string
 }
 
-// Report returns the state of the resources of a block.
+// Report returns the state of the named [[vrrp]] block's resources.
 func (s *Set) Report(name string) Report {
 	b := s.blocks[name]
 	if b == nil {
@@ -65,7 +68,7 @@ func (s *Set) Report(name string) Report {
 	return report
 }
 
-// Reports returns the report of each block with resources.
+// Reports returns the Report for every [[vrrp]] block that has resources, by block name.
 func (s *Set) Reports() map[string]Report {
 	all := make(map[string]Report, len(s.blocks))
 	for name := range s.blocks {
@@ -74,7 +77,8 @@ func (s *Set) Reports() map[string]Report {
 	return all
 }
 
-// CloudMoves returns the state of the pulled resources, by block name.
+// CloudMoves returns whether this node has each [[vrrp]] block's pulled resources (cloud addresses), and any problem
+// with taking them, by block name.
 func (s *Set) CloudMoves() map[string]eligibility.CloudMove {
 	all := make(map[string]eligibility.CloudMove)
 	for name, b := range s.blocks {
@@ -91,7 +95,8 @@ func (s *Set) CloudMoves() map[string]eligibility.CloudMove {
 	return all
 }
 
-// leastAdvanced returns the pulled resource that stands for all of a block. It prefers one that is not here.
+// leastAdvanced picks one pulled resource to represent the whole block in reports: the first one that this node doesn't
+// have, or else the first one that it has. It returns nil if the block has no pulled resources.
 func (b *block) leastAdvanced() *resource {
 	notHere := func(r *resource) bool { return !r.Reached() }
 	if r := b.first(Pulled, notHere); r != nil {
@@ -100,7 +105,8 @@ func (b *block) leastAdvanced() *resource {
 	return b.first(Pulled, (*resource).Reached)
 }
 
-// Units returns the state of the exclusive resources as peermsg.Router.Units has it, by block name.
+// Units returns the state of each [[vrrp]] block's exclusive resources (systemd units) for this node's status message,
+// by block name. The values are those of peermsg.Router.Units.
 func (s *Set) Units(v nodeview.View) map[string]string {
 	all := make(map[string]string)
 	for name, b := range s.blocks {
@@ -117,11 +123,12 @@ func (s *Set) Units(v nodeview.View) map[string]string {
 	return all
 }
 
-// failureMemory is how long a node on which a resource has failed is reported as unable to take over.
+// failureMemory is how long a backup reports that it probably can't serve after it has given up on a failing resource.
 const failureMemory = 5 * time.Minute
 
-// Lacks returns why this node does not serve a block although it is master, or probably would not as master, by block
-// name. It leaves out a master's pulled resources, which Moves describes.
+// Lacks returns the resource problems that keep this node from serving clients as master, or probably would if it
+// became master, by [[vrrp]] block name. It leaves out problems with a master's pulled resources, which CloudMoves
+// reports.
 func (s *Set) Lacks(v nodeview.View) map[string]hindrance.Hindrance {
 	all := make(map[string]hindrance.Hindrance)
 	for name, b := range s.blocks {
@@ -133,7 +140,9 @@ func (s *Set) Lacks(v nodeview.View) map[string]hindrance.Hindrance {
 	return all
 }
 
-// lack returns the entry of a block in the result of Lacks. It is zero if nothing hinders this node.
+// lack returns the resource problem that keeps this node from serving the block's clients, or the zero value if there
+// is none. In order of precedence, that's an error from an exclusive resource, a wait for one to stop on another node,
+// or, on a backup, a recent failure to get a resource.
 func (b *block) lack(v nodeview.View) hindrance.Hindrance {
 	hasError := func(r *resource) bool { return r.Err != nil }
 	if r := b.first(Exclusive, hasError); r != nil {
@@ -159,7 +168,8 @@ func (b *block) lack(v nodeview.View) hindrance.Hindrance {
 	return hindrance.Hindrance{}
 }
 
-// lackOf returns the kind and the subject of the error of an exclusive resource.
+// lackOf classifies an exclusive resource's error as a stopped unit, a failed unit or a general host problem. The
+// result names the unit if the error does.
 func lackOf(err error) hindrance.Hindrance {
 	fault, known := errors.AsType[Fault](err)
 	switch {
@@ -172,7 +182,7 @@ func lackOf(err error) hindrance.Hindrance {
 	}
 }
 
-// failure describes a failed attempt to get the resource.
+// failure returns a message saying that the last attempt to take or start the resource failed for the reason why.
 func (r *resource) failure(why string) string {
 	if r.spec.Mode == Pulled {
 		return fmt.Sprintf("the last attempt to take %s failed (%s)", r.spec.Name, why)
@@ -180,9 +190,10 @@ func (r *resource) failure(why string) string {
 	return fmt.Sprintf("the last start failed (%s)", why)
 }
 
-// Closed returns the addresses at which clients should wait instead of being refused, because an exclusive resource
-// does not run here. That begins before it stops on a master, and before a backup gets the addresses. It ends when
-// the resource has started, or has failed to start.
+// Closed returns the VIPs that have an exclusive resource that isn't running on this node. The director drops the
+// packets that would refuse connections to them, so that clients wait instead of failing. A VIP is listed before the
+// resource stops on a master, and before a backup gets the VIP. It's removed once the resource has started or has
+// failed to start.
 func (s *Set) Closed() (all []netip.Addr) {
 	for _, name := range slices.Sorted(maps.Keys(s.blocks)) {
 		b := s.blocks[name]
@@ -197,13 +208,15 @@ func (s *Set) Closed() (all []netip.Addr) {
 	return all
 }
 
-// Taken records when this node took the pulled resources of a block, and when it became master before that.
+// Taken records when this node took a [[vrrp]] block's pulled resources (At), and when it became master (Master). The
+// director saves it in case it crashes; see Set.Resume.
 type Taken struct {
 	At     time.Time `json:"at"`
 	Master time.Time `json:"master"`
 }
 
-// Taken returns the blocks whose pulled resources this master has.
+// Taken returns a record for each [[vrrp]] block that this node is master of and has taken all pulled resources for, by
+// block name.
 func (s *Set) Taken(v nodeview.View) map[string]Taken {
 	all := make(map[string]Taken)
 	for name, b := range s.blocks {
@@ -217,7 +230,8 @@ func (s *Set) Taken(v nodeview.View) map[string]Taken {
 	return all
 }
 
-// Resume continues with the result of Taken in a process that has died, so that nothing is taken again.
+// Resume restores what Taken returned in a director process that has since died, so that the cloud addresses aren't
+// taken again. It only uses a record if this node has been master without interruption since then.
 func (s *Set) Resume(v nodeview.View, taken map[string]Taken) {
 	for name, before := range taken {
 		b := s.blocks[name]

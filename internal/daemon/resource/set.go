@@ -18,17 +18,18 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Set owns the resources of all blocks.
+// Set tracks the resources (cloud addresses and systemd units) of all [[vrrp]] blocks, and decides which jobs to run so
+// that they follow the master role. It isn't safe for concurrent use.
 type Set struct {
 	drivers []Driver
-	blocks  map[string]*block // by name; only those with resources
-	began   time.Time         // of the first call of Hear
-	due     time.Time         // see Next
+	blocks  map[string]*block // by name; only the blocks that have resources
+	began   time.Time         // when Hear was first called
+	due     time.Time         // when Advance has to be called next; zero for never
 	lastJob uint64            // the ID of the latest job
-	// retired holds the exclusive resources that were removed from the configuration, until they have stopped. Each
-	// of these blocks has one resource.
+	// retired holds the exclusive resources that a reload has removed from the config, until they have stopped. Each of
+	// these blocks has exactly one resource.
 	retired []*block
-	// interrupted lists the running jobs whose result is no longer wanted.
+	// interrupted lists the IDs of running jobs whose results are no longer needed, until Advance returns them.
 	interrupted []uint64
 }
 
@@ -36,46 +37,51 @@ type Set struct {
 type block struct {
 	config    config.VRRP
 	resources []*resource
+	// others is what the other nodes report about this block's resources.
 	others    Others
-	leaves    map[Cause]*Leave // the reasons for which this node is giving up the role now
-	offeredAt time.Time        // when this master last offered its role to a better node; zero if it has not
+	leaves    map[Cause]*Leave // the attempts in progress to give up the master role, by cause
+	offeredAt time.Time        // when this master last tried to hand over to a better node; zero if it hasn't
 }
 
-// resource is one thing that follows a block.
+// resource is the state of one thing that follows a [[vrrp]] block's master role, such as the block's systemd units or
+// its cloud addresses.
 type resource struct {
 	task
 	driver Driver
 	spec   Spec
 	job    uint64 // the ID of its latest job
-	// epoch is the Role.Epoch after which a pulled resource was last taken or checked.
+	// epoch is the value that desired.Role.Epoch had when this master last took or checked a pulled resource. A later
+	// Role.Epoch means that a second master may have taken the resource since.
 	epoch     time.Time
-	contested bool // there was a second master at the last call of Advance
-	// missingSince is the time since which this master has been failing to get the resource; zero otherwise.
+	contested bool // there was a second master when Advance last ran
+	// missingSince is when this master began failing to get the resource, or zero if it isn't failing.
 	missingSince time.Time
-	// gaveUp is set when this node has offered its role because an exclusive resource did not start. It stays set
-	// until the resource starts here, so that the role does not move back and forth if it starts nowhere.
+	// gaveUp is set once this node has tried to hand over because an exclusive resource wouldn't start. It stays set
+	// until the resource runs properly here, so that the VIP doesn't bounce between the nodes if it starts on neither.
 	gaveUp bool
-	// failed is why this node could not get the resource when it last had to, and failedAt is when it stopped trying.
+	// failed is why this node couldn't get the resource the last time it had to, and failedAt is when it stopped
+	// trying.
 	failed   hindrance.Hindrance
 	failedAt time.Time
 }
 
-// Work is what the caller of Advance has to do.
+// Work lists the jobs that the caller of Set.Advance has to cancel and to start.
 type Work struct {
 	Interrupt []uint64 // the IDs of running jobs
-	Start     []Job    // each ends with a call of Done, even if it is interrupted
+	Start     []Job    // call Set.Done when each one ends, even if it was interrupted
 }
 
-// NewSet returns a set without resources.
+// NewSet returns an empty Set that uses the given drivers. Call Configure to add the resources.
 func NewSet(drivers ...Driver) *Set { return &Set{drivers: drivers} }
 
-// Empty reports whether no block has a resource.
+// Empty reports whether no [[vrrp]] block on this node has any resources.
 func (s *Set) Empty() bool { return len(s.blocks) == 0 }
 
-// Next returns when Advance has work. Zero means never.
+// Next returns when Advance has to be called next, or zero if nothing is scheduled.
 func (s *Set) Next() time.Time { return s.due }
 
-// Configure replaces the configuration. It forgets earlier failures, because an operator may have fixed their cause.
+// Configure updates the Set for a new config. Unchanged resources keep their state, and exclusive resources that the
+// config no longer has get stopped. Earlier failures are forgotten, because the operator may have fixed their cause.
 func (s *Set) Configure(c *config.Config, now time.Time) {
 	s.due = now
 	old := s.all()
@@ -100,8 +106,8 @@ func (s *Set) Configure(c *config.Config, now time.Time) {
 	}
 }
 
-// leftovers returns a block for each exclusive resource that might run here, and that the next configuration does not
-// have.
+// leftovers finds the exclusive resources that might be running on this node but aren't in the config next. It returns
+// a block for each one, with the goal of stopping it.
 func (s *Set) leftovers(next *config.Config, now time.Time) (all []*block) {
 	for _, b := range s.allBlocks() {
 		for r := range b.with(Exclusive) {
@@ -116,7 +122,8 @@ func (s *Set) leftovers(next *config.Config, now time.Time) (all []*block) {
 	return all
 }
 
-// configureBlock returns a block with the resources that it has now, or nil if it has none.
+// configureBlock creates or updates the block for v, keeping the state of any resource that hasn't changed. It returns
+// nil if v has no resources.
 func (s *Set) configureBlock(v *config.VRRP, now time.Time) *block {
 	var before, resources []*resource
 	b := s.blocks[v.Name]
@@ -157,13 +164,13 @@ func (s *Set) configureBlock(v *config.VRRP, now time.Time) *block {
 	return b
 }
 
-// allBlocks returns the retired blocks, and then the configured ones.
+// allBlocks returns the blocks whose resources a reload has removed, followed by the configured blocks.
 func (s *Set) allBlocks() []*block {
 	all := slices.Clone(s.retired)
 	return slices.AppendSeq(all, maps.Values(s.blocks))
 }
 
-// all returns the resources of all blocks, including the retired ones.
+// all returns every resource, including those that a reload has removed but that haven't stopped yet.
 func (s *Set) all() (all []*resource) {
 	for _, b := range s.allBlocks() {
 		all = append(all, b.resources...)
@@ -171,13 +178,15 @@ func (s *Set) all() (all []*resource) {
 	return all
 }
 
+// interrupt marks r's running job, if it has one, so that Advance tells its caller to cancel it.
 func (s *Set) interrupt(r *resource) {
 	if r.Running != None {
 		s.interrupted = append(s.interrupted, r.job)
 	}
 }
 
-// Advance returns the jobs that are due. The function contested reports whether a router has a second master.
+// Advance updates each resource's goal from the VRRP roles in v, and returns the jobs to start and to cancel. The
+// function contested reports whether the named virtual router has a second master.
 func (s *Set) Advance(v nodeview.View, contested func(router string) bool) (work Work) {
 	s.due = time.Time{}
 	for _, b := range s.blocks {
@@ -198,7 +207,7 @@ func (s *Set) Advance(v nodeview.View, contested func(router string) bool) (work
 		for _, r := range b.resources {
 			pulledHere := r.spec.Mode == Pulled && r.Reached()
 			if hasSecondMaster && pulledHere {
-				continue // otherwise two masters would take it from each other all the time
+				continue // otherwise the two masters would keep taking it from each other
 			}
 			work.Start = s.startJob(work.Start, v, b, r)
 		}
@@ -213,7 +222,8 @@ func (s *Set) Advance(v nodeview.View, contested func(router string) bool) (work
 	return work
 }
 
-// startJob adds the job of a resource to a list, if one is due.
+// startJob appends a job for r to jobs if one is due, and marks it as running. Otherwise it schedules Advance for when
+// one will be.
 func (s *Set) startJob(jobs []Job, v nodeview.View, b *block, r *resource) []Job {
 	action := r.Next(v.Now)
 	if action == None {
@@ -234,15 +244,15 @@ func (s *Set) startJob(jobs []Job, v nodeview.View, b *block, r *resource) []Job
 	})
 }
 
-// wakeAt makes Advance due at the given time, unless that time has passed.
+// wakeAt makes sure that Next returns a time no later than at, unless at has already passed.
 func (s *Set) wakeAt(at, now time.Time) {
 	if now.Before(at) {
 		s.due = timex.Earlier(s.due, at)
 	}
 }
 
-// setGoal changes the goal of a resource, and interrupts a job for the old goal. If this node gives up on a failing
-// resource, setGoal remembers the failure.
+// setGoal changes whether this node should have r, and cancels any job that's working toward the old goal. If this node
+// stops trying to get a resource that was failing, setGoal records the failure in r.failed.
 func (s *Set) setGoal(r *resource, goal Goal, now time.Time) {
 	if goal != Here && r.Failing() {
 		fault, _ := errors.AsType[Fault](r.Err)
@@ -257,7 +267,9 @@ func (s *Set) setGoal(r *resource, goal Goal, now time.Time) {
 	}
 }
 
-// followPulled makes a master take a resource, and a backup if the master asks it to.
+// followPulled sets the goal for a pulled resource, such as a cloud address. A master takes the resource, and so does a
+// backup that the master has asked to. If a second master may have taken it, this master checks it or takes it again.
+// contested is true while there is a second master.
 func (s *Set) followPulled(r *resource, b *block, role desired.Role, contested bool, now time.Time) {
 	master := role.State == vrrp.Master
 	switch {
@@ -285,10 +297,11 @@ func (s *Set) followPulled(r *resource, b *block, role desired.Role, contested b
 	r.contested = contested
 }
 
-// followExclusive starts a resource once this node is master and clients can reach it. It stops the resource if this
-// node is not master.
+// followExclusive sets the goal for an exclusive resource, such as a systemd unit. The resource starts once this node
+// is master, has the block's cloud addresses, and isn't waiting for another node to stop it. It stops when this node
+// loses the master role or is about to give it up.
 func (s *Set) followExclusive(r *resource, b *block, role desired.Role, now time.Time) {
-	// Wait until it has stopped on the previous master, unless that node is dead and cannot report it.
+	// Wait until the resource has stopped on the previous master, unless that node is dead and can't report it.
 	runsElsewhere := b.others.Runs && role.Reason != vrrp.ReasonMasterDown
 	mayStart := b.arrived() && !runsElsewhere
 	tooEarly := r.Goal() == Away && !mayStart
@@ -298,7 +311,7 @@ func (s *Set) followExclusive(r *resource, b *block, role desired.Role, now time
 	case staysMaster && !tooEarly:
 		s.setGoal(r, Here, now)
 	case r.mayHave() && justStalled:
-		s.setGoal(r, Kept, now) // without another master, this node has the role again in a moment
+		s.setGoal(r, Kept, now) // unless another node took over, this one will be master again in a moment
 	default:
 		s.setGoal(r, Away, now)
 	}
@@ -309,7 +322,8 @@ func (s *Set) followExclusive(r *resource, b *block, role desired.Role, now time
 	}
 }
 
-// Done records the end of a job. It returns false if the resource is gone.
+// Done records that a job has ended with the given error, and returns what that changed. It returns false if the job's
+// resource no longer exists, as after a reload.
 func (s *Set) Done(j Job, err error, now time.Time) (Outcome, bool) {
 	r, found := slicesx.Find(s.all(), func(r *resource) bool { return r.job == j.ID })
 	if !found {
@@ -328,7 +342,8 @@ func (s *Set) Done(j Job, err error, now time.Time) (Outcome, bool) {
 	return o, true
 }
 
-// problem returns why the last job failed, in a form that fits into a message.
+// problem returns the resource's last error as one line that's short enough for a status message, or "" if there is
+// none.
 func (r *resource) problem() string {
 	if r.Err == nil {
 		return ""
@@ -336,10 +351,10 @@ func (r *resource) problem() string {
 	return safetext.Line(r.Err.Error(), peermsg.MaxReason)
 }
 
-// stopped reports whether an exclusive resource is known not to run here.
+// stopped reports whether an exclusive resource is known not to be running on this node.
 func (r *resource) stopped() bool { return r.Goal() == Away && !r.Since.IsZero() }
 
-// list returns the resources of a block, which may be nil.
+// list returns the block's resources. It's safe to call on a nil block.
 func (b *block) list() []*resource {
 	if b == nil {
 		return nil
@@ -347,7 +362,7 @@ func (b *block) list() []*resource {
 	return b.resources
 }
 
-// with returns the resources of one mode. The block may be nil.
+// with iterates over the block's resources that have the given mode. It's safe to call on a nil block.
 func (b *block) with(mode Mode) iter.Seq[*resource] {
 	return func(yield func(*resource) bool) {
 		for _, r := range b.list() {
@@ -361,7 +376,8 @@ func (b *block) with(mode Mode) iter.Seq[*resource] {
 	}
 }
 
-// first returns the first resource of a mode that matches, or nil. The block may be nil.
+// first returns the block's first resource that has the given mode and satisfies matches, or nil. It's safe to call on
+// a nil block.
 func (b *block) first(mode Mode, matches func(*resource) bool) *resource {
 	for r := range b.with(mode) {
 		if matches(r) {
@@ -373,24 +389,27 @@ func (b *block) first(mode Mode, matches func(*resource) bool) *resource {
 
 func anyResource(*resource) bool { return true }
 
+// has reports whether the block has a resource with the given mode.
 func (b *block) has(mode Mode) bool { return b.first(mode, anyResource) != nil }
 
-// routerName returns the name of the virtual router that the resources of a block follow.
+// routerName returns the name of the virtual router whose role the block's resources follow.
 func (b *block) routerName() string { return config.RouterName(b.config.Name, b.config.Six()) }
 
-// running returns an exclusive resource that might run here, or nil.
+// running returns one of the block's exclusive resources that isn't known to be stopped on this node, or nil if they
+// all are.
 func (b *block) running() *resource {
 	return b.first(Exclusive, func(r *resource) bool { return !r.stopped() })
 }
 
-// arrived reports whether this node has the pulled resources that it should have.
+// arrived reports whether this node has all the pulled resources (cloud addresses) that it's supposed to have for the
+// block. That's also true if it isn't supposed to have any.
 func (b *block) arrived() bool {
 	awaited := func(r *resource) bool { return r.Goal() == Here && !r.Reached() }
 	return b.first(Pulled, awaited) == nil
 }
 
-// trueSince returns the time at which a condition became true, or zero if the condition is false. The argument before
-// is the previous result.
+// trueSince tracks how long a condition has been true. Given its previous result as before, it returns the time at
+// which the condition became true, or zero if the condition is false.
 func trueSince(before time.Time, condition bool, now time.Time) time.Time {
 	switch {
 	case !condition:

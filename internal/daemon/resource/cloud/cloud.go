@@ -1,5 +1,8 @@
-// Package cloud is the driver for the addresses of a cloud. It runs the programs of [vrrp.move], which make the cloud
-// send the addresses of a block to this node.
+// Package cloud is the resource.Driver for VIPs that have to be moved through a cloud provider's API.
+//
+// It doesn't talk to any cloud itself. Instead, it runs the operator's two scripts from [vrrp.move]: "take" makes the
+// cloud send a [[vrrp]] block's VIPs to this node, and the optional "here" checks whether it still does. Package
+// resource decides when to run them.
 package cloud
 
 import (
@@ -18,17 +21,17 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// exitNotHere is the exit status with which the program "here" reports that the addresses are elsewhere.
+// exitNotHere is the exit status with which the "here" script reports that the cloud sends the VIPs somewhere else.
 const exitNotHere = 1
 
-// Driver implements resource.Driver.
+// Driver is the resource.Driver that runs the scripts in [vrrp.move].
 type Driver struct {
-	// RunProgram is script.RunSafe outside tests.
+	// RunProgram runs a script. It's script.RunSafe except in tests.
 	RunProgram func(context.Context, script.Command) (script.Result, error)
 	Log        *slog.Logger
 }
 
-// Describe implements resource.Driver.
+// Describe implements resource.Driver. All the VIPs that a block moves through the cloud count as one pulled resource.
 func (*Driver) Describe(block *config.VRRP) (resource.Spec, bool) {
 	if block.Move == nil {
 		return resource.Spec{}, false
@@ -41,10 +44,12 @@ func (*Driver) Describe(block *config.VRRP) (resource.Spec, bool) {
 	}, true
 }
 
-// Leftover implements resource.Driver. An address stays where it is.
+// Leftover implements resource.Driver. It never finds anything, because a cloud address that's removed from the config
+// just stays where it is.
 func (*Driver) Leftover(config.VRRP, *config.Config) (config.VRRP, bool) { return config.VRRP{}, false }
 
-// Run implements resource.Driver.
+// Run implements resource.Driver. It runs the "take" script for an Apply and the "here" script for a Check, and kills
+// the script if it exceeds the configured timeout.
 func (d *Driver) Run(ctx context.Context, j resource.Job) error {
 	v := &j.Block
 	ctx, cancel := context.WithTimeout(ctx, v.Move.Timeout)
@@ -83,7 +88,8 @@ func (d *Driver) Run(ctx context.Context, j resource.Job) error {
 	return nil
 }
 
-// Report implements resource.Driver. It reports each outcome that is new.
+// Report implements resource.Driver. It logs and returns an event when the VIPs are taken or lost, and when a script
+// fails in a new way.
 func (d *Driver) Report(j resource.Job, o resource.Outcome) []journal.Event {
 	e := journal.Event{Kind: journal.KindAddress, Subject: j.Spec.Name, Reason: o.Problem}
 	switch {

@@ -1,4 +1,9 @@
-// Package units is the driver for the systemd units that run only on the master of a block.
+// Package units is the resource.Driver for the units setting, which lists systemd units that run only on the master of
+// a [[vrrp]] block.
+//
+// All of a block's units together form one exclusive resource. Package resource decides when they start and stop, and
+// this package asks systemd to do it. It also polls systemd to notice a unit that has failed on the master or is
+// running on a backup.
 package units
 
 import (
@@ -18,19 +23,19 @@ import (
 )
 
 const (
-	// checkInterval is how often systemd is asked whether a unit has failed, or runs on a backup.
+	// checkInterval is how often haldir asks systemd whether a unit has failed on the master or is running on a backup.
 	checkInterval = 5 * time.Second
 	// probation is how long a unit must run before its start counts as a success.
 	probation = 10 * time.Second
 )
 
-// Driver implements resource.Driver.
+// Driver is the resource.Driver that starts, stops and monitors systemd units.
 type Driver struct {
 	Systemd systemd.Watch
 	Log     *slog.Logger
 }
 
-// Describe implements resource.Driver.
+// Describe implements resource.Driver. All of a block's units count as one exclusive resource.
 func (*Driver) Describe(block *config.VRRP) (resource.Spec, bool) {
 	spec := resource.Spec{
 		Mode:      resource.Exclusive,
@@ -42,13 +47,14 @@ func (*Driver) Describe(block *config.VRRP) (resource.Spec, bool) {
 	return spec, len(block.Units) > 0
 }
 
-// Leftover implements resource.Driver.
+// Leftover implements resource.Driver. It returns old with only the units that none of this node's blocks have in next.
 func (*Driver) Leftover(old config.VRRP, next *config.Config) (config.VRRP, bool) {
 	old.Units = desired.RemovedUnits(old, next)
 	return old, len(old.Units) > 0
 }
 
-// Run implements resource.Driver.
+// Run implements resource.Driver. It starts, stops or checks the job's units. If a check finds a unit that an operator
+// has stopped, the error isn't a resource.Lost, so haldir reports the unit but doesn't restart it.
 func (d *Driver) Run(ctx context.Context, j resource.Job) error {
 	units := j.Block.Units
 	switch {
@@ -84,7 +90,8 @@ func (d *Driver) Run(ctx context.Context, j resource.Job) error {
 	}
 }
 
-// Report implements resource.Driver.
+// Report implements resource.Driver. It logs new problems and units found running on a backup, and returns no journal
+// events.
 func (d *Driver) Report(j resource.Job, o resource.Outcome) []journal.Event {
 	if o.Lost != nil && j.Goal == resource.Away {
 		d.Log.Warn("stopping a unit, because this node is not master", "router", j.Block.Name, "found", o.Lost)
@@ -95,7 +102,8 @@ func (d *Driver) Report(j resource.Job, o resource.Outcome) []journal.Event {
 	return nil
 }
 
-// States returns the state of each unit of a configuration, according to systemd.
+// States asks systemd for the state of each unit that the config assigns to this node, such as "active". The result is
+// keyed by unit name.
 func (d *Driver) States(ctx context.Context, c *config.Config) (map[string]string, error) {
 	names := Names(c)
 	if len(names) == 0 {
@@ -109,9 +117,9 @@ func (d *Driver) States(ctx context.Context, c *config.Config) (map[string]strin
 	return all, err
 }
 
-// OrderShutdown ensures that, when this host shuts down, haldir hands over before systemd stops the units of a
-// configuration. The argument dir is systemd's folder for settings until the next reboot. It does not wait for
-// systemd to reload.
+// OrderShutdown sets up systemd so that, when the host shuts down, haldir hands over before the config's units are
+// stopped. dir is systemd's directory for runtime settings, which last until the next reboot. If systemd has to reload,
+// that happens in the background.
 func (d *Driver) OrderShutdown(env nodeview.Env, dir string, c *config.Config) {
 	changed, err := systemd.OrderShutdown(dir, Names(c))
 	if !changed && err == nil {
@@ -127,8 +135,8 @@ func (d *Driver) OrderShutdown(env nodeview.Env, dir string, c *config.Config) {
 	})
 }
 
-// reloadOrUndoOrder makes systemd read the order of the shutdown. If that fails, it removes the order from dir, so that
-// the next reload or start tries again.
+// reloadOrUndoOrder reloads systemd so that it picks up the shutdown ordering in dir. If that fails, it removes the
+// ordering again, so that haldir's next reload or start retries.
 func (d *Driver) reloadOrUndoOrder(ctx context.Context, dir string) error {
 	err := d.Systemd.Reload(ctx)
 	if err != nil {
@@ -137,7 +145,7 @@ func (d *Driver) reloadOrUndoOrder(ctx context.Context, dir string) error {
 	return err
 }
 
-// Names returns the units of all blocks that this node takes part in.
+// Names returns the systemd units of all the [[vrrp]] blocks that this node takes part in.
 func Names(c *config.Config) (all []string) {
 	for i := range c.VRRP {
 		if v := &c.VRRP[i]; v.RunsHere() {
