@@ -18,9 +18,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
-// A change of the pair runs from the files of another node. They are installed here once the change is confirmed.
+// This file handles configs that another node sends for haldir reload --pair. This node runs such a config from memory,
+// and only writes it to its own config files ("installs" it) once the change is confirmed.
 
-// loadChange validates the files of a change as if they were installed on this node.
+// loadChange loads and validates the config files in change as if they were this node's own. It refuses them if they
+// hard-code another node's name, if a secret that they refer to differs between the nodes, or if installing them would
+// overwrite local edits.
 func (r *Reloader) loadChange(running *config.Config, change *api.Change) (*config.Config, error) {
 	next, err := r.Load(running, change.Files)
 	if err != nil {
@@ -42,9 +45,9 @@ func (r *Reloader) loadChange(running *config.Config, change *api.Change) (*conf
 	return next, nil
 }
 
-// checkUnedited returns an error if an operator has edited the files on this node without loading them, because the
-// files of another node would overwrite these edits. The files count as unedited if they contain the running
-// configuration, the texts that were last loaded from them, or the texts in the parameter known.
+// checkUnedited returns an error if an operator has edited this node's config files without loading them, because the
+// files from the node called from would overwrite those edits. A file counts as unedited if it matches the running
+// config, what was last loaded from it, or one of the texts in known.
 func (r *Reloader) checkUnedited(from string, running *config.Config, known []config.Text) error {
 	if err := load.Unloaded(r.Path, running.Texts, r.State().fileTexts, known); err != nil {
 		return fmt.Errorf("%w%s",
@@ -53,21 +56,24 @@ func (r *Reloader) checkUnedited(from string, running *config.Config, known []co
 	return nil
 }
 
-// uninstalled is the problem that the running files are confirmed, but not installed.
+// uninstalled is the problem that's reported when a confirmed config from another node can't be written to this node's
+// config files.
 var uninstalled = problems.Kind{Log: "cannot install the confirmed files; retrying", Level: slog.LevelError}
 
-// Installed is a change of the pair that is confirmed, and that a restart of this node keeps.
+// Installed describes a change made with haldir reload --pair that's confirmed and is in this node's config files, so
+// it will survive a restart.
 type Installed struct {
-	Digest, Before string // of the configuration, and of the one that it replaced
+	Digest, Before string // the digests of the new config and of the one that it replaced
 }
 
-// Install installs the files of a confirmed change of the pair in the background, if there are such files, and then
-// calls the function installed. If that fails, the status shows the reason, and the caller tries again later.
+// Install finishes a confirmed haldir reload --pair in the background, if there is one to finish: it writes the config
+// to this node's config files and then calls installed. It does nothing while a reload is running, and a failure only
+// shows up in the status, so the caller has to call it periodically.
 func (r *Reloader) Install(installed func(Installed)) {
 	r.betweenReloads(func() { r.install(installed) })
 }
 
-// installFiles replaces the files of this node. Only the holder of the turn calls it.
+// installFiles overwrites this node's config files and keeps backups of the old ones. The caller must hold r.turn.
 func (r *Reloader) installFiles(files []config.Text) error {
 	if r.backupsFile == nil {
 		unsaved := problems.Kind{
@@ -86,12 +92,12 @@ func (r *Reloader) installFiles(files []config.Text) error {
 	return err
 }
 
-// install writes the configuration that another node has sent to the files of this one. The caller has taken the
-// turn, so no reload runs at the same time.
+// install finishes a confirmed haldir reload --pair, if there is one to finish. If the config came from another node,
+// it writes it to this node's config files. On success, it calls installed. The caller must hold r.turn.
 func (r *Reloader) install(installed func(Installed)) {
 	s := r.State()
 	if s.From == "" {
-		r.env.Problems.Set(uninstalled, nil) // a reload has replaced the change
+		r.env.Problems.Set(uninstalled, nil) // nothing to install, perhaps because a reload has replaced the change
 		return
 	}
 	if !s.Until.IsZero() {

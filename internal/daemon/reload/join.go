@@ -15,16 +15,19 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// A reload listens for three intervals of a router, within these limits. The master may have a longer interval.
+// When another host has a new VIP, a reload listens for that host's adverts for three advert intervals, but within
+// these limits. There's a minimum because the master may use a longer interval than this node.
 const (
 	minAdvertTimeout = 3 * time.Second
 	maxAdvertTimeout = 10 * time.Second
 )
 
-// HearAdverts is facts.HearAdverts outside tests.
+// HearAdverts passes the VRRP adverts that arrive on an interface to sink until ctx is done. It's facts.HearAdverts
+// except in tests.
 type HearAdverts func(ctx context.Context, ifname string, family vrrp.Family, sink facts.AdvertSink) error
 
-// withoutJoined omits the addresses that a host has as the master of their virtual router. This node then only joins an
+// withoutJoined returns all without the VIPs that the other host holds as master of the same virtual router, which it
+// finds out by listening for adverts. Those VIPs aren't a conflict, because this node will only be joining an existing
 // election.
 func withoutJoined(ctx context.Context, hear HearAdverts, all []Taken, next Candidate) []Taken {
 	if len(all) == 0 {
@@ -54,7 +57,8 @@ func withoutJoined(ctx context.Context, hear HearAdverts, all []Taken, next Cand
 	})
 }
 
-// awaitMaster listens until a master of a router advertises some of the taken addresses, and records what it hears.
+// awaitMaster listens until it hears an advert that router would accept and that lists one of the VIPs in taken, or
+// until it times out. It records what it heard in each VIP's advertised and mismatch fields.
 func awaitMaster(ctx context.Context, hear HearAdverts, router *vrrp.RouterConfig, taken []*Taken) {
 	timeout := max(vrrpstate.MasterDownIntervals*router.Interval, minAdvertTimeout)
 	ctx, stop := context.WithTimeout(ctx, min(timeout, maxAdvertTimeout))
@@ -71,10 +75,11 @@ func awaitMaster(ctx context.Context, hear HearAdverts, router *vrrp.RouterConfi
 			}
 		}
 	}
-	_ = hear(ctx, router.Interface, router.Family(), record) // without adverts, the addresses stay refused
+	_ = hear(ctx, router.Interface, router.Family(), record) // if listening fails, the VIPs still count as taken
 }
 
-// compareAdvert returns why a router would ignore an advert, and so become a second master.
+// compareAdvert returns why router would ignore an advert and therefore become a second master, or nil if it would
+// accept the advert.
 func compareAdvert(router *vrrp.RouterConfig, a facts.Advert, d vrrp.Datagram) error {
 	if a.VRID != router.VRID {
 		return fmt.Errorf("%s advertises it with router_id %d", a.Source, a.VRID)

@@ -24,19 +24,21 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
-// hostTimeout is how long a client waits for the kernel after a reload.
+// hostTimeout is how long a reload waits for the new config to be applied to the kernel.
 const hostTimeout = 20 * time.Second
 
-// Scope selects the nodes that get a change.
+// Scope says whether a config change is for this node only or is part of a change to all nodes. Either way, a Reloader
+// only changes its own node.
 type Scope uint8
 
-// The scopes.
+// The scopes of a config change.
 const (
-	ThisNode Scope = iota // a change that would create a second master is refused
-	AllNodes              // the caller has checked what happens until all nodes have it
+	ThisNode Scope = iota // only this node changes, so refuse anything that would create a second master
+	AllNodes              // all nodes change, and the caller has checked that the transition is safe
 )
 
-// Reconfigure does a reload, a rollback, or a dry run of either.
+// Reconfigure performs a reload, a rollback, or a dry run of either, after waiting for any other reload to finish. If
+// the config is refused, the reasons are in the result's Errors field rather than in the error.
 func (r *Reloader) Reconfigure(
 	ctx context.Context, request api.ReconfigureRequest, scope Scope,
 ) (api.ReloadResult, error) {
@@ -47,8 +49,8 @@ func (r *Reloader) Reconfigure(
 	return r.reconfigure(ctx, request, scope)
 }
 
-// reconfigure replaces the running configuration in four steps: load the next one, activate it, save it for the
-// director that follows a crash, and wait for the kernel. A dry run ends after the first step.
+// reconfigure replaces the running config in four steps: load the new one, activate it, save it in case the director
+// crashes, and wait for the kernel. A dry run stops after the first step. The caller must hold r.turn.
 func (r *Reloader) reconfigure(
 	ctx context.Context, request api.ReconfigureRequest, scope Scope,
 ) (api.ReloadResult, error) {
@@ -82,30 +84,33 @@ func (r *Reloader) reconfigure(
 	return result, nil
 }
 
-// Candidate is a valid configuration that can replace the running one.
+// Candidate is a valid config that's ready to replace the running one, along with what that would change.
 type Candidate struct {
 	Config *config.Config
 	Preview
-	Others     map[string]desired.Others // what the other directors run, by virtual router; see othersOf
-	IsRollback bool                      // it is the previous configuration, so this is a rollback
+	Others     map[string]desired.Others // which other nodes can be master and lack this config; see othersOf
+	IsRollback bool                      // Config is the previous config, so this is a rollback
 
-	changes     []string           // its differences from the running configuration, one line each
-	before      *config.Config     // what a rollback returns to; nil if nothing has to be undone
-	losses      []string           // what clients lose by these changes
-	first       []string           // directors that must apply these changes first
-	splits      config.Diagnostics // virtual routers with a second master while only this node has the changes
-	filesDiffer bool               // after a rollback, the files have a different configuration
+	changes     []string           // the differences from the running config, one line each
+	before      *config.Config     // the config that a rollback would restore; nil if nothing changes
+	losses      []string           // warnings about what clients would lose
+	first       []string           // the nodes that must apply the change before this one
+	splits      config.Diagnostics // the routers that would have two masters if only this node changed
+	filesDiffer bool               // this is a rollback, and the config files don't match Config
 }
 
-// Differs reports whether the candidate changes anything, and so becomes what a rollback undoes.
+// Differs reports whether the candidate differs from the running config. Only such a change can be undone by a
+// rollback.
 func (c Candidate) Differs() bool { return c.before != nil }
 
-// isFromOtherNode reports whether a request brings the files of another node.
+// isFromOtherNode reports whether a reload request carries config files sent by another node.
 func isFromOtherNode(request api.ReconfigureRequest, running *config.Config) bool {
 	return request.Change != nil && request.Change.From != running.Node
 }
 
-// Prepare reads the configuration that a request asks for, and finds out what it would change.
+// Prepare loads and validates the config that a request asks for, and works out what it would change, without changing
+// anything. The config is the previous one for a rollback, the files in request.Change if that's set, and otherwise
+// this node's config files. An error means that the request must be refused; see Refuse.
 func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) (next Candidate, err error) {
 	if r.stopping.Load() {
 		return next, nodeview.ErrStopping
@@ -148,10 +153,10 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 		next.before = running
 	}
 
-	digest := next.Config.DigestAfter(running) // computed and cached here, because it is too slow for the loop
+	digest := next.Config.DigestAfter(running) // computed and cached here because it's too slow for the director's loop
 	passwordFileChanged := digest == running.Digest() && len(desired.AdvertMismatches(running, next.Config)) > 0
 	if passwordFileChanged {
-		digest = "" // no digest shows whether another node has the new password
+		digest = "" // the digest can't show whether another node has the new password, so assume that none does
 	}
 	next.Preview, err = r.node.Preview(ctx, running, next.Config)
 	if err != nil {
@@ -163,7 +168,8 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	next.Others = othersOf(next.Inputs, digest)
 	next.losses, next.first = desired.Losses(running, next.Config, next.Inputs.Roles, next.Others)
 	next.losses = append(next.losses, next.Untested...)
-	checkedBefore := request.Change != nil && !request.DryRun // by a dry run, before any node had the addresses
+	// A reload of the pair has already checked the new VIPs in its dry run, before any node had added them.
+	checkedBefore := request.Change != nil && !request.DryRun
 	if !request.Previous && !checkedBefore {
 		errs, warnings := judgeTaken(ctx, r.HearAdverts, next)
 		if len(errs) > 0 {
@@ -172,13 +178,13 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 		next.losses = append(next.losses, warnings...)
 	}
 	undoesUnconfirmed := request.Previous && unconfirmed
-	if !undoesUnconfirmed { // nothing may prevent the end of an unconfirmed change
+	if !undoesUnconfirmed { // nothing may prevent rolling back an unconfirmed change
 		next.splits = desired.Splits(running, next.Config, next.Others)
 	}
 	return next, nil
 }
 
-// filesDifferFrom reports whether the files of this node differ from the configuration c, or cannot be loaded.
+// filesDifferFrom reports whether this node's config files differ from the config c, or can't be loaded.
 func (r *Reloader) filesDifferFrom(c, running *config.Config) bool {
 	files, err := statefile.Within(statefile.ReadTimeout, func() (*config.Config, error) {
 		return r.Load(running, nil)
@@ -189,8 +195,9 @@ func (r *Reloader) filesDifferFrom(c, running *config.Config) bool {
 	return len(load.Changes(c, files)) > 0
 }
 
-// Refuse reports why nothing was changed: as an error if the request is wrong, and in the result if the configuration
-// is wrong.
+// Refuse builds the response to a reload that failed with the error cause before changing anything. If the request
+// itself is invalid or was canceled, it returns cause as the error. Otherwise the config is at fault, so it lists the
+// mistakes in the result and, except for a dry run, calls RecordRefusal.
 func (r *Reloader) Refuse(ctx context.Context, request api.ReconfigureRequest, cause error) (api.ReloadResult, error) {
 	if errors.Is(cause, api.ErrInvalid) || ctx.Err() != nil {
 		return api.ReloadResult{}, cause
@@ -202,13 +209,14 @@ func (r *Reloader) Refuse(ctx context.Context, request api.ReconfigureRequest, c
 	return result, nil
 }
 
-// RecordRefusal reports a result with errors in the log and the events. If the files are those of this node, the status
-// shows it until they are corrected, because a start would read them.
+// RecordRefusal writes a refused reload to the log and the journal. result must have at least one error. If the refused
+// config is this node's own, the status also shows the error until the files are fixed, because the next start would
+// read them.
 func (r *Reloader) RecordRefusal(ctx context.Context, request api.ReconfigureRequest, result api.ReloadResult) {
 	r.env.Log.Error("configuration refused; nothing was changed",
 		"errors", len(result.Errors), "first", result.Errors[0])
 	e := eventOf(result, request, api.CallerOf(ctx).String())
-	if isFromOtherNode(request, r.State().Config) { // the status must not blame the files of this node
+	if isFromOtherNode(request, r.State().Config) { // the status must not blame this node's files
 		e.Detail = "the files of " + request.Change.From + ": " + e.Detail
 	} else {
 		stamp := r.stamp()
@@ -221,7 +229,8 @@ func (r *Reloader) RecordRefusal(ctx context.Context, request api.ReconfigureReq
 	r.env.Record(e)
 }
 
-// activate replaces the running configuration, and keeps the previous one for a rollback.
+// activate makes next the running config, keeps the old one for a rollback, and records the reload in the log and the
+// journal.
 func (r *Reloader) activate(
 	ctx context.Context, request api.ReconfigureRequest, next Candidate,
 ) (api.ReloadResult, error) {
@@ -261,7 +270,7 @@ func (r *Reloader) activate(
 	return result, nil
 }
 
-// ErrorLines returns one line for each error of a configuration.
+// ErrorLines splits an error from loading a config into one line for each mistake.
 func ErrorLines(err error) []string {
 	if diagnostics, ok := errors.AsType[config.Diagnostics](err); ok {
 		return slicesx.Map(diagnostics, config.Diagnostic.Error)
@@ -269,6 +278,7 @@ func ErrorLines(err error) []string {
 	return []string{err.Error()}
 }
 
+// eventOf returns the journal event for a reload or rollback, whether it was applied or refused. by names the caller.
 func eventOf(result api.ReloadResult, request api.ReconfigureRequest, by string) journal.Event {
 	e := journal.Event{
 		At:     result.At,
@@ -290,7 +300,7 @@ func eventOf(result api.ReloadResult, request api.ReconfigureRequest, by string)
 	return e
 }
 
-// summary lists the first few changes, and how many more there are.
+// summary joins the first few config changes into one line, and says how many more there are.
 func summary(changes []string) string {
 	const most = 5
 	if len(changes) > most+1 { // omitting a single change would save no space
@@ -299,9 +309,9 @@ func summary(changes []string) string {
 	return cmp.Or(strings.Join(changes, "; "), "no differences")
 }
 
-// othersOf returns, by virtual router, the other directors that can be master (Able), and those of them that run a
-// configuration with a different digest (Behind). A director that was never heard is in both lists, because it might be
-// running. It is not listed in WouldSplit.
+// othersOf describes the other nodes of each [[vrrp]] block, by block name: which of them can be master (Able), and
+// which of those aren't running the config with the given digest (Behind). A node that has never been heard from is in
+// both lists, because it might be running, but not in WouldSplit.
 func othersOf(known eligibility.Inputs, digest string) map[string]desired.Others {
 	facts := known.Facts()
 	hasDigest := make(map[string]bool) // by node
@@ -317,7 +327,7 @@ func othersOf(known eligibility.Inputs, digest string) map[string]desired.Others
 			HealthyMaster: facts.HasHealthyMaster(r),
 		}
 		for _, member := range r.Members {
-			// A node that would serve badly can be master all the same, so only its ineligibility counts.
+			// A node that would serve clients badly can still become master, so only ineligibility counts.
 			hindrances := facts.Hindrances(r, member).Ineligible()
 			ineligible := len(hindrances.Tolerating(hindrance.Unheard)) > 0
 			able := member.Master || !ineligible
@@ -345,7 +355,8 @@ func othersOf(known eligibility.Inputs, digest string) map[string]desired.Others
 	return all
 }
 
-// worseThanMaster maps each node that would serve clients worse than the present master to a warning about that.
+// worseThanMaster returns a warning for each node that would serve r's clients worse than the current master does, by
+// node name. It returns nil if there is no master.
 func worseThanMaster(facts eligibility.Facts, r eligibility.Router) map[string]string {
 	master, served := r.Master()
 	if !served {

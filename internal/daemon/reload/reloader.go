@@ -1,6 +1,25 @@
-// Package reload replaces the running configuration of one node. It also returns to the previous one, on request or
-// if a change is not confirmed in time, and keeps both for the director that follows a crash. Its procedures wait for
-// disks and the kernel, so they run outside the director's loop, one at a time.
+// Package reload loads and replaces one node's running config. It implements haldir reload, rollback and confirm for
+// that node, and package pairsync builds the versions for the whole pair on top of it.
+//
+// A reload has four steps: load and validate the new config ([Reloader.Prepare]), make it the running one
+// ([Node.Activate]), save it ([Reloader.Remember]), and wait for the kernel. These steps wait for disks and the kernel,
+// so they run outside the director's loop. A lock called the "turn" lets only one reload run at a time.
+//
+// # The running config and the files
+//
+// The running config isn't always what the config files on disk say. The operator may be editing them, or may have
+// rolled back. So the Reloader saves the running and the previous config in [InForceFile], and a director process that
+// replaces a crashed one continues from there. A normal start reads the config files, so the Reloader also watches them
+// and warns if a start would fail.
+//
+// # Confirmation
+//
+// A reload can require confirmation. If the operator doesn't confirm it in time, the Reloader rolls back to the
+// previous config.
+//
+// A "pair change" is a reload made with haldir reload --pair. The other node receives the config over the network and
+// runs it from memory. It only "installs" it, which means writing it to its own config files, once the change is
+// confirmed.
 package reload
 
 import (
@@ -24,28 +43,29 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Node is what a reload needs of the director.
+// Node is the interface through which a reload reads and changes the director's state.
 type Node interface {
-	// Preview reads what the next configuration needs from the host, and what this node knows of the pair. It changes
-	// nothing. An error refuses the configuration.
+	// Preview tests whether this host can run the config next, and collects what the reload needs to know about the
+	// host and the other nodes. It changes nothing. If it returns an error, the config is refused.
 	Preview(ctx context.Context, running, next *config.Config) (Preview, error)
-	// Activate makes a configuration the running one. It returns a line for each override of an operator that this has
-	// ended.
+	// Activate makes the candidate the running config. It returns one line of text for each real server override that
+	// the change has removed.
 	Activate(ctx context.Context, c Candidate) (dropped []string, err error)
-	// AwaitHost waits until the host has followed.
+	// AwaitHost waits until the running config has been applied to the kernel.
 	AwaitHost(ctx context.Context) (apply.Outcome, error)
 }
 
-// Preview is the result of Node.Preview.
+// Preview holds what Node.Preview found out about the host and the other nodes before a reload.
 type Preview struct {
-	Keys   []vrrp.HMACKey     // for the adverts
-	Live   ipvsctl.LiveTable  // the changed services in the kernel, or nil if none has changed
-	Inputs eligibility.Inputs // with only the directors that this node trusts
-	// Stopped lists the working services that the firewall of this host would stop.
+	Keys   []vrrp.HMACKey     // the keys for signing VRRP adverts under the new config
+	Live   ipvsctl.LiveTable  // the kernel's current state of the changed services; nil if none changed
+	Inputs eligibility.Inputs // for comparing the nodes; includes only trusted nodes' messages
+	// Stopped lists the working services that this host's firewall would block after the reload.
 	Stopped config.Diagnostics
-	// Untested has warnings about working services that the firewall might stop, because they couldn't be tested.
+	// Untested holds warnings about working services that the firewall might block, but that couldn't be tested.
 	Untested []string
-	Taken    []Taken
+	// Taken lists the new VIPs that another host already answers for.
+	Taken []Taken
 }
 
 // Options configures a Reloader. director.Options describes the fields.
@@ -60,19 +80,21 @@ type Options struct {
 	RunFolder, StateFolder *statefile.Folder
 }
 
-// State is what runs, and what may replace it.
+// State describes a node's running config, the config that a rollback would restore, and the result of the last reload.
 type State struct {
 	Config *config.Config
 	Rollback
-	Last *api.ReloadResult // nil before the first reload
-	// Refusal is the first error of the last reload. It is empty if that was applied, or the files have been corrected.
+	Last *api.ReloadResult // the result of the last reload; nil before the first one
+	// Refusal is the first error from the last reload. It's empty if that reload succeeded or the config files have
+	// been fixed since.
 	Refusal string
 
-	refusedStamp string        // the stamp of the files that Refusal is about
-	fileTexts    []config.Text // what was last loaded from the files of this node, or installed there
+	refusedStamp string        // what Reloader.stamp returned for the config files that were refused
+	fileTexts    []config.Text // what this node's config files held when they were last loaded or installed
 }
 
-// Settled returns the digest of the running configuration, without a change of the pair that waits to be confirmed.
+// Settled returns the digest of the running config. While a change made with haldir reload --pair is waiting to be
+// confirmed, it returns the digest of the config that the change replaced instead.
 func (s State) Settled() string {
 	if s.WaitsOnPair() {
 		return s.Before
@@ -80,18 +102,20 @@ func (s State) Settled() string {
 	return s.Config.Digest()
 }
 
-// Reloader owns the history of the configuration. It is safe for concurrent use.
+// Reloader performs reloads, rollbacks and confirmations on one node, and keeps track of its running and previous
+// config. It's safe for concurrent use.
 type Reloader struct {
 	Options
 	node Node
 	env  nodeview.Env
-	turn syncx.Turn // the lock that a reload, a confirmation or an installation holds
+	turn syncx.Turn // held during a reload, a confirmation, or the writing of config files
 
 	stopping atomic.Bool
-	watching syncx.Turn // the lock that a look at the files holds
+	watching syncx.Turn // held while the config files are being checked for changes
 	watch    fileWatch  // guarded by watching
 
-	// The backups of the files, from the first installation on; guarded by turn.
+	// backups records which backup copies of the config files haldir has made, and backupsFile stores that list. Both
+	// are loaded by the first call to installFiles, and are guarded by turn.
 	backups     load.Backups
 	backupsFile *statefile.File[load.Backups]
 
@@ -100,7 +124,7 @@ type Reloader struct {
 	onLocalChange func() (losses []string)
 }
 
-// New returns a Reloader. Its method First must be called before all others.
+// New returns a Reloader. You must call First before any of its other methods.
 func New(n Node, o Options, env nodeview.Env) *Reloader {
 	return &Reloader{
 		Options:       o,
@@ -112,11 +136,12 @@ func New(n Node, o Options, env nodeview.Env) *Reloader {
 	}
 }
 
-// OnLocalChange sets a function that is called when a reload or a rollback has changed only this node. It must be set
-// before the first reload. The function returns what clients may lose by that.
+// OnLocalChange sets a function to call whenever a reload or rollback changes the config on this node only. f returns
+// warnings about what clients may lose as a result, which are added to the reload's result. It must be set before the
+// first reload.
 func (r *Reloader) OnLocalChange(f func() (losses []string)) { r.onLocalChange = f }
 
-// State returns the present state.
+// State returns a copy of the Reloader's current state, including the running config.
 func (r *Reloader) State() State {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -130,14 +155,15 @@ func (r *Reloader) change(f func(*State)) {
 	f(&r.state)
 }
 
-// Stop refuses all further changes, because the node stops.
+// Stop makes the Reloader refuse all further reloads, rollbacks and confirmations, because haldir is stopping.
 func (r *Reloader) Stop() { r.stopping.Store(true) }
 
-// Tick starts the work that is due, in the background. It must be called once a second, and never blocks.
+// Tick starts periodic work in the background: rolling back a change that wasn't confirmed in time, checking the config
+// files, and saving the running config again if that's needed. Call it once a second. It never blocks.
 func (r *Reloader) Tick(now time.Time) {
 	s := r.State()
 	if timex.Reached(s.Until, now) {
-		r.betweenReloads(r.undoUnconfirmed) // an operator may be confirming it
+		r.betweenReloads(r.undoUnconfirmed) // needs the lock, because an operator may be confirming right now
 	}
 	if r.stopping.Load() {
 		return
@@ -148,6 +174,7 @@ func (r *Reloader) Tick(now time.Time) {
 	}
 }
 
+// takeTurn waits for the lock that lets only one reload run at a time. The caller must release r.turn.
 func (r *Reloader) takeTurn(ctx context.Context) error {
 	if err := r.turn.Take(ctx); err != nil {
 		return fmt.Errorf("waiting for another reload: %w", err)
@@ -155,8 +182,8 @@ func (r *Reloader) takeTurn(ctx context.Context) error {
 	return nil
 }
 
-// betweenReloads runs a function in the background, and delays the next reload until it has ended. During a reload it
-// does nothing, so the caller has to try again.
+// betweenReloads runs f in the background while holding the reload lock, so that no reload can overlap with it. If the
+// lock is already taken, it does nothing, and the caller has to try again later.
 func (r *Reloader) betweenReloads(f func()) {
 	if r.turn.TryTake() {
 		r.env.Go(func() {

@@ -15,31 +15,32 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
-// Rollback holds the previous configuration, and the time at which it is restored.
+// Rollback holds what's needed to undo the last config change: the previous config and, if the change still has to be
+// confirmed, the deadline.
 type Rollback struct {
-	// previous is the configuration that the last change replaced, or nil if there is none.
+	// previous is the text of the config that the last change replaced, or nil if there's nothing to roll back to.
 	previous []config.Text
-	secrets  secret.Values // the secrets that the previous configuration read from files
-	// Until is when the previous configuration is restored unless an operator confirms the running one. It is zero if
-	// no change waits to be confirmed.
+	secrets  secret.Values // the secrets that the previous config read from files
+	// Until is when the previous config will be restored unless an operator confirms the running one. It's zero if no
+	// change is waiting to be confirmed.
 	Until time.Time `json:"until"`
-	// RolledBack is when a rollback made the running configuration older than the files. It is zero
-	// if the node runs the configuration of the files.
+	// RolledBack is when a rollback left the node running an older config than the one in its config files. It's zero
+	// if that isn't the case.
 	RolledBack time.Time `json:"rolled_back"`
-	// From is the node whose files are running here, until they are confirmed and installed. Before is the digest of
-	// the configuration that they replaced.
+	// From is the node on which haldir reload --pair was run to make the last change. It's cleared once that change has
+	// been confirmed and is in this node's config files. Before is the digest of the config that the change replaced.
 	From   string `json:"from,omitempty"`
 	Before string `json:"before,omitempty"`
 }
 
-// retryRollback is the pause after a rollback that failed.
+// retryRollback is how long to wait before retrying an automatic rollback that failed.
 const retryRollback = 30 * time.Second
 
-// WaitsOnPair reports whether a change of the pair waits to be confirmed.
+// WaitsOnPair reports whether a change made with haldir reload --pair is waiting to be confirmed.
 func (r Rollback) WaitsOnPair() bool { return r.From != "" && !r.Until.IsZero() }
 
-// changed records a reload or a rollback. The parameter replaced is the configuration that ran before, or nil if
-// nothing was different.
+// changed updates r after a reload or rollback, and starts the confirmation timer if the request asks for one. replaced
+// is the config that was running before, or nil if the new one is no different.
 func (r *Rollback) changed(now time.Time, request api.ReconfigureRequest, replaced *config.Config) {
 	var next Rollback
 	switch {
@@ -64,8 +65,9 @@ func (r *Rollback) changed(now time.Time, request api.ReconfigureRequest, replac
 	*r = next
 }
 
-// Confirm makes the last change permanent. With the scope AllNodes, it confirms only a change that was made for the
-// whole pair. It calls the function installed as Install does.
+// Confirm makes the last config change permanent by stopping its rollback timer. With the scope AllNodes, it only
+// confirms a change made with haldir reload --pair. For such a change, it also writes the config files and calls
+// installed, as Install does.
 func (r *Reloader) Confirm(
 	ctx context.Context, scope Scope, installed func(Installed),
 ) (result api.ConfirmResult, err error) {
@@ -99,8 +101,8 @@ func (r *Reloader) Confirm(
 	return result, nil
 }
 
-// undoUnconfirmed returns to the previous configuration, because the last change was not confirmed in time. Only the
-// holder of the turn calls it.
+// undoUnconfirmed rolls back to the previous config if the last change wasn't confirmed in time. If that fails, it
+// schedules another attempt after retryRollback. The caller must hold r.turn.
 func (r *Reloader) undoUnconfirmed() {
 	if !timex.Reached(r.State().Until, time.Now()) {
 		return // confirmed at the last moment

@@ -14,25 +14,27 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Network finds the hosts that have addresses. apply.Host describes the methods.
+// Network lets a reload find out which hosts answer for an address. See apply.Host for the methods.
 type Network interface {
 	Links(context.Context) ([]netif.Link, error)
 	Addresses(context.Context) ([]netif.PresentAddress, error)
 	Claimants(context.Context, string, []netip.Addr, time.Duration) (map[netip.Addr]string, error)
 }
 
-// Taken is a new virtual address for which another host answers.
+// Taken is a VIP that a reload would add to the [[vrrp]] block Block, but that another host (the one with the address
+// MAC) already answers for.
 type Taken struct {
 	Block   string
 	Address netip.Addr
 	MAC     string
 
-	extra      bool  // it is in the key also, so no advert lists it
-	advertised bool  // a master of its router lists it
-	mismatch   error // why the last advert that lists it does not count
+	extra      bool  // the VIP comes from the "also" setting, so adverts don't list it
+	advertised bool  // the VIP is listed in an advert that its virtual router would accept
+	mismatch   error // why the router would ignore the last advert that listed the VIP
 }
 
-// FindTaken asks the network for the virtual addresses that a configuration adds. It finds none where it cannot ask.
+// FindTaken asks the network about each VIP that next has and running doesn't, and returns the ones that another host
+// already answers for. It skips VIPs that a cloud moves, and treats a VIP as free if the query fails.
 func FindTaken(ctx context.Context, network Network, running, next *config.Config) (all []Taken) {
 	old := make(map[netip.Addr]bool)
 	for _, vip := range running.VIPs() {
@@ -63,8 +65,9 @@ func FindTaken(ctx context.Context, network Network, running, next *config.Confi
 	return all
 }
 
-// answered returns the candidates for which a host on an interface answers. It ignores a station that also answers for
-// an address of this host, as the networks of some clouds do for every address.
+// answered returns the candidates that some host answers for on the given interface, with their MAC filled in. It
+// ignores any host that also answers for one of this node's own addresses, because some cloud networks answer for every
+// address.
 func answered(ctx context.Context, network Network, ifname string, candidates []Taken) (all []Taken) {
 	addresses := slicesx.Map(candidates, func(t Taken) netip.Addr { return t.Address })
 	macs, _ := network.Claimants(ctx, ifname, addresses, splitbrain.MaxQueryTimeout)
@@ -92,8 +95,9 @@ func answered(ctx context.Context, network Network, ifname string, candidates []
 	return all
 }
 
-// judgeTaken returns an error for each address whose holder is sure to be neither a node nor the master of its router,
-// and a warning for each one whose holder might be a node that sends no messages.
+// judgeTaken decides what to do about new VIPs that another host already answers for. That's fine if the host may be
+// another node, or is the master of the VIP's virtual router. For each remaining VIP, it returns an error if all nodes
+// are sending status messages, so the host can't be one of them. Otherwise it only returns a warning.
 func judgeTaken(ctx context.Context, hear HearAdverts, next Candidate) (errs config.Diagnostics, warnings []string) {
 	ofNoNode := func(t Taken) bool { return !otherNodeMayHave(next.Inputs, next.Config, t.Address) }
 	all := withoutJoined(ctx, hear, slicesx.Filter(next.Taken, ofNoNode), next)
@@ -113,6 +117,7 @@ func judgeTaken(ctx context.Context, hear HearAdverts, next Candidate) (errs con
 	return errs, warnings
 }
 
+// refusal returns the error that refuses the config next because another host has this VIP.
 func (t Taken) refusal(next *config.Config) config.Diagnostic {
 	found := config.Diagnostic{
 		Path:    fmt.Sprintf("vrrp %q addresses", t.Block),
@@ -129,7 +134,8 @@ func (t Taken) refusal(next *config.Config) config.Diagnostic {
 	return found
 }
 
-// otherNodeMayHave reports whether another node has an address in its configuration, or has too many to list them.
+// otherNodeMayHave reports whether address might belong to a live node that runs a different config than this one.
+// That's the case if the node already runs next, lists the address among its VIPs, or doesn't list all of its VIPs.
 func otherNodeMayHave(p eligibility.Inputs, next *config.Config, address netip.Addr) bool {
 	for _, other := range p.Peers {
 		differs := other.ConfigDigest != p.Config.Digest()

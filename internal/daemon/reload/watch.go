@@ -11,16 +11,18 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
-// The files are watched between reloads, because the next start reads them as they are.
+// This file watches the config files between reloads, because the next start will read them in whatever state they're
+// in.
 
 const (
-	// watchInterval is the time between two looks at the files while nothing is wrong with them.
+	// watchInterval is how often the config files are checked for changes while nothing is wrong with them.
 	watchInterval = 5 * time.Second
-	// steadyTime is how long invalid files must be unchanged to be a problem. Editors and tools write in steps.
+	// steadyTime is how long invalid config files must stay unchanged before they're reported, because editors and
+	// tools write them in several steps.
 	steadyTime = 30 * time.Second
 )
 
-// unstartable is the problem that a start would not accept the files.
+// unstartable is the problem that's reported when haldir couldn't start with the config files as they are.
 var unstartable = problems.Kind{
 	Log:    "the next start would not accept the configuration files",
 	Level:  slog.LevelWarn,
@@ -28,15 +30,16 @@ var unstartable = problems.Kind{
 	After:  phrase.Remedy("correct them, and run haldir check"),
 }
 
-// fileWatch is what a Reloader knows about its files. All strings are results of Reloader.stamp.
+// fileWatch is the state of a Reloader's periodic check of the config files. Its strings are fingerprints from
+// Reloader.stamp.
 type fileWatch struct {
-	next     time.Time // when the next look is due
-	seen     string    // the files at the last look
-	judgeAt  time.Time // when they count as steady, or have to be judged again; zero if they are accepted
-	compared string    // the files that compareFiles has read last
+	next     time.Time // when the next routine check is due
+	seen     string    // the fingerprint at the last check
+	judgeAt  time.Time // when to validate the files if they stay unchanged; zero if they're valid
+	compared string    // the fingerprint of the files that compareFiles last read
 }
 
-// stamp returns a string that changes with the files, also if they disappear.
+// stamp returns a fingerprint of the config files that changes whenever they do, including when they disappear.
 func (r *Reloader) stamp() string {
 	stamp, err := load.Stamp(r.Path)
 	if err != nil {
@@ -45,7 +48,8 @@ func (r *Reloader) stamp() string {
 	return stamp
 }
 
-// watchFiles looks at the files in the background, if that is due.
+// watchFiles checks the config files in the background. It does so every watchInterval, or on every call while the
+// status reports a refused reload, a rollback or invalid files, so that a fix is noticed quickly.
 func (r *Reloader) watchFiles(s State, now time.Time) {
 	if !r.watching.TryTake() {
 		return
@@ -58,7 +62,8 @@ func (r *Reloader) watchFiles(s State, now time.Time) {
 		return
 	}
 	r.watch.next = now.Add(watchInterval)
-	go func() { // the disk may hang, even after the end of the director
+	// Don't use env.Go here: the disk may hang, and the director must not wait for that when it exits.
+	go func() {
 		defer r.watching.Release()
 		stamp := r.stamp()
 		if awaitsCorrection {
@@ -70,7 +75,9 @@ func (r *Reloader) watchFiles(s State, now time.Time) {
 	}()
 }
 
-// compareFiles ends the reports of a refused reload and of a rollback, if an operator has corrected the files.
+// compareFiles clears the status warnings that an operator has resolved by editing the config files. It clears
+// State.Refusal once the files load without errors, and State.RolledBack once they match the running config. stamp is
+// the files' current fingerprint.
 func (r *Reloader) compareFiles(s State, stamp string) {
 	stillRefused := s.Refusal != "" && stamp == s.refusedStamp
 	if stamp == r.watch.compared || stillRefused {
@@ -82,6 +89,7 @@ func (r *Reloader) compareFiles(s State, stamp string) {
 		return
 	}
 	matchRunning := len(load.Changes(s.Config, files)) == 0
+	// A reload may have happened while the files were being read, so only clear what still belongs to s.
 	r.change(func(now *State) {
 		if now.Last == s.Last {
 			now.Refusal = ""
@@ -92,7 +100,8 @@ func (r *Reloader) compareFiles(s State, stamp string) {
 	})
 }
 
-// judgeFiles reports steady files that a start would not accept. It ends the report as soon as they are corrected.
+// judgeFiles reports a problem if haldir couldn't start with the config files and they haven't changed for steadyTime.
+// It clears the problem as soon as they're fixed. stamp is the files' current fingerprint.
 func (r *Reloader) judgeFiles(stamp string, now time.Time) {
 	w := &r.watch
 	changed := stamp != w.seen
@@ -100,7 +109,7 @@ func (r *Reloader) judgeFiles(stamp string, now time.Time) {
 		w.seen = stamp
 		w.judgeAt = now.Add(steadyTime)
 	}
-	if r.State().Refusal != "" { // the status reports these files already
+	if r.State().Refusal != "" { // the status already shows an error for these files
 		r.env.Problems.Set(unstartable, nil)
 		return
 	}
