@@ -11,12 +11,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// whyNotFollowed returns why a node that is away would not get the next configuration when it returns, or "" if it
-// would. That node last ran the configuration with the digest theirs. The argument replaced lists the digests from
-// which a node may follow.
+// whyNotFollowed returns why a node that's away wouldn't catch up with the config next when it returns, or "" if it
+// would. theirs is the digest of the config that the node last ran, and replaced lists the digests from which a node is
+// allowed to catch up.
 //
-// It compares only two successive configurations. That is enough: no accepted change alters how the nodes hear each
-// other, so a series of accepted changes cannot alter it either.
+// It only compares next with running, even if the node has missed several changes. That's enough because no accepted
+// change alters how the nodes hear each other, so a series of accepted changes can't either.
 func whyNotFollowed(running, next *config.Config, theirs string, replaced []string) string {
 	const later = "repeat this when it is back"
 	const alone = later + ", or change each node with haldir reload"
@@ -38,7 +38,8 @@ func whyNotFollowed(running, next *config.Config, theirs string, replaced []stri
 	return ""
 }
 
-// channels returns the settings with which a director reaches the others, as sorted texts that can be compared.
+// channels returns the settings that determine how a node reaches the others (interface, hmac and peers), as sorted
+// strings that can be compared between configs.
 func channels(c *config.Config) []string {
 	all := slicesx.Map(c.VRRP, func(v config.VRRP) string {
 		return fmt.Sprintln(v.Interface, v.HMAC, v.Peers)

@@ -19,11 +19,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
-// ConfirmedFile is the file in the state directory with the last change that was confirmed for the pair.
+// ConfirmedFile is the file in the state directory that records which config was last confirmed for the pair.
 const ConfirmedFile = "confirmed.json"
 
 var (
-	// unfollowed is the problem that this node cannot apply a change that it has missed.
+	// unfollowed is the problem that's reported when this node can't apply a config that was confirmed while it was
+	// away.
 	unfollowed = problems.Kind{
 		Log:   "cannot apply the configuration of the other node; retrying",
 		Level: slog.LevelError,
@@ -37,24 +38,26 @@ var (
 	}
 )
 
-// otherConfig is the configuration of another director with the same key. It is empty if both directors have the same
-// configuration.
+// otherConfig is this node's copy of another node's config, and how the two differ. It's the zero value if both nodes
+// run the same config.
 type otherConfig struct {
 	digest       string
 	files        []config.Text
-	differences  []string // from our configuration, one line each
-	comparedWith string   // the digest of our configuration when the differences were computed
+	differences  []string // the differences from this node's config, one line each
+	comparedWith string   // the digest of this node's config when the differences were computed
 }
 
-// configs feeds a configSync, and carries out its actions. It also knows how the configurations of the partners
-// differ. It is safe for concurrent use.
+// configs keeps this node's config in step with the other nodes'. It passes events to the configSync state machine and
+// performs the resulting actions, such as saving state or reloading. It also tracks how the other nodes' configs differ
+// from this one's. It implements Shared and is safe for concurrent use.
 type configs struct {
 	reloader *reload.Reloader
 	env      nodeview.Env
-	wake     func() // starts an exchange
+	wake     func() // starts a sync with the other nodes
 
-	// confirming counts the confirmations that are on their way to the partners. The change counts as waiting until
-	// they have arrived, so that the operator gets the answers.
+	// confirming counts the calls to Syncer.Confirm that are in progress. While there are any, this node keeps
+	// reporting its change as unconfirmed. Otherwise another node could confirm on its own after a sync, and the
+	// operator wouldn't get its response.
 	confirming atomic.Int32
 
 	mu            sync.Mutex
@@ -64,6 +67,8 @@ type configs struct {
 	different     map[string]otherConfig // by node
 }
 
+// newConfigs returns a configs with the state that's saved in the state directory. wake starts a sync with the other
+// nodes.
 func newConfigs(r *reload.Reloader, state *statefile.Folder, env nodeview.Env, wake func()) *configs {
 	c := &configs{
 		reloader:      r,
@@ -95,14 +100,14 @@ func (c *configs) state() configSync {
 	return c.sync
 }
 
-// others returns the configurations of the partners, by node.
+// others returns what's known about the other nodes' configs, by node name.
 func (c *configs) others() map[string]otherConfig {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.different)
 }
 
-// handle passes an input to the state machine.
+// handle passes an event to the configSync state machine and performs the actions that it returns.
 func (c *configs) handle(in input) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -112,7 +117,8 @@ func (c *configs) handle(in input) {
 	c.carryOut(actions)
 }
 
-// carryOut performs the actions of the state machine. It does not block. The caller holds the mutex.
+// carryOut performs the actions that configSync.step returned. It doesn't block, because anything slow runs in the
+// background. The caller must hold c.mu.
 func (c *configs) carryOut(actions []action) {
 	for _, a := range actions {
 		switch a := a.(type) {
@@ -135,10 +141,12 @@ func (c *configs) carryOut(actions []action) {
 	}
 }
 
-// onBehalfOf returns the context of a step that an operator has ordered on another node.
+// onBehalfOf returns a background context whose journal events say that this node is repeating what an operator did on
+// the named node.
 func (c *configs) onBehalfOf(name string) context.Context { return c.env.As("haldir, as on " + name) }
 
-// Export implements Shared. Only an answer carries files, and only if the other node needs them.
+// Export implements Shared. It adds this node's config digest and its record of the last confirmed config. The config
+// files themselves are only added to a response, and only if the other node neither runs them nor has a copy.
 func (c *configs) Export(_ context.Context, to *api.Exchange, theirs api.Exchange) error {
 	s := c.reloader.State()
 	c.mu.Lock()
@@ -156,7 +164,8 @@ func (c *configs) Export(_ context.Context, to *api.Exchange, theirs api.Exchang
 	return nil
 }
 
-// Merge implements Shared. If this node missed a change that was confirmed for the pair, it applies that change.
+// Merge implements Shared. If the message shows that this node missed a config that was confirmed for the pair, it
+// applies that config in the background.
 func (c *configs) Merge(_ context.Context, theirs api.Exchange, answered bool) error {
 	if !answered {
 		c.handle(heard{Exchange: theirs})
@@ -164,7 +173,7 @@ func (c *configs) Merge(_ context.Context, theirs api.Exchange, answered bool) e
 	}
 	compared := c.reloader.State().Config
 	known := c.others()[theirs.Node]
-	other := c.compare(compared, known, theirs) // parses files, so without the mutex
+	other := c.compare(compared, known, theirs) // parses the files, so don't hold the mutex
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -181,7 +190,8 @@ func (c *configs) Merge(_ context.Context, theirs api.Exchange, answered bool) e
 	return nil
 }
 
-// compare returns what is known of a partner's configuration after its answer.
+// compare updates known, this node's copy of another node's config, from that node's response. It recomputes the
+// differences from the running config only if either config has changed.
 func (c *configs) compare(running *config.Config, known otherConfig, theirs api.Exchange) otherConfig {
 	if theirs.Digest == running.Digest() {
 		return otherConfig{}
@@ -189,7 +199,8 @@ func (c *configs) compare(running *config.Config, known otherConfig, theirs api.
 	if theirs.Files != nil {
 		known = otherConfig{digest: theirs.Digest, files: theirs.Files}
 	}
-	// If this node has reloaded since its request, the other node did not know that it had to send its files.
+	// The files may be missing: if this node reloaded after sending its request, the other node couldn't know that it
+	// needed to send them.
 	haveFiles := known.digest == theirs.Digest
 	if !haveFiles || known.comparedWith == running.Digest() {
 		return known
@@ -204,8 +215,8 @@ func (c *configs) compare(running *config.Config, known otherConfig, theirs api.
 	return known
 }
 
-// follow applies a change that was confirmed on another node while this node was away. Only the first failure is
-// reported.
+// follow applies config files that were confirmed on another node while this node was away. A retry starts with a dry
+// run, so that only the first failure gets reported.
 func (c *configs) follow(f follow, files []config.Text) {
 	ctx := c.onBehalfOf(f.from)
 	request := api.ReconfigureRequest{DryRun: true, Change: &api.Change{From: f.from, Files: files}}
@@ -230,12 +241,13 @@ func (c *configs) follow(f follow, files []config.Text) {
 	}
 }
 
-// installed is called when a confirmed change is in the files of this node.
+// installed is the callback for reload.Reloader. It tells the state machine that a confirmed haldir reload --pair is in
+// this node's config files.
 func (c *configs) installed(change reload.Installed) {
 	c.handle(installed{digest: change.Digest, before: change.Before})
 }
 
-// save repeats a write that has failed.
+// save writes ConfirmedFile again if an earlier write failed.
 func (c *configs) save() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

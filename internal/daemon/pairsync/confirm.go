@@ -18,24 +18,24 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// keepTimeout is how long the other nodes may take to confirm a change.
+// keepTimeout is how long the other nodes have to respond when Confirm asks them to keep a config change.
 const keepTimeout = 10 * time.Second
 
-// The values of the argument includeReached of endWaits.
+// Values for the includeReached argument of endWaits.
 const (
 	knownToWait = false
 	alsoReached = true
 )
 
-// RollBack returns to the previous configuration. While a change of the pair waits to be confirmed, all nodes that it
-// has changed roll back, and no others.
+// RollBack implements haldir rollback, which restores the previous config. While a haldir reload --pair is waiting to
+// be confirmed, it rolls back exactly the nodes that the reload changed. Otherwise it only affects this node.
 func (p *Syncer) RollBack(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
 	undo := func(c api.Partner) error {
 		_, err := c.Apply(ctx, api.ReconfigureRequest{Previous: true})
 		return err
 	}
 	s := p.Reloader.State()
-	if s.Until.IsZero() { // no change waits here, but one may wait on a partner
+	if s.Until.IsZero() { // nothing is unconfirmed here, but another node may have an unconfirmed change
 		undone := p.endWaits(ctx, knownToWait, undo)
 		if len(undone) > 0 {
 			return api.ReloadResult{At: time.Now(), Applied: true, Others: undone}, nil
@@ -49,10 +49,12 @@ func (p *Syncer) RollBack(ctx context.Context, request api.ReconfigureRequest) (
 	return result, err
 }
 
-// endWaits confirms or undoes a change of the pair on the partners on which it is known to wait. If includeReached
-// is set, it also asks those that answered the last exchange. It uses the addresses at which they last answered,
-// because the change may keep the nodes from hearing each other. It returns the partners that had such a change, and
-// those that did not answer.
+// endWaits confirms or rolls back a haldir reload --pair on the other nodes, by calling end with a client for each node
+// that's known to be waiting for a confirmation. If includeReached is set, it also tries every node that answered the
+// last sync. It connects to the addresses at which they last answered, because the new config may keep the nodes from
+// hearing each other.
+//
+// It returns a result for each node that had such a change or couldn't be reached.
 func (p *Syncer) endWaits(
 	ctx context.Context, includeReached bool, end func(api.Partner) error,
 ) (asked []api.Partnership) {
@@ -80,14 +82,14 @@ func (p *Syncer) endWaits(
 		default:
 			asked = append(asked, api.Partnership{Node: name})
 		}
-		// A node that stays away must not block later rollbacks of this one.
+		// Clear the flag even after an error, so that a node that stays away doesn't block later rollbacks here.
 		p.configs.handle(waitsOn{node: name, waits: false})
 	}
 	p.Wake()
 	return asked
 }
 
-// silentAndUnasked returns the silent partners that endWaits has not asked.
+// silentAndUnasked returns the nodes that were away at the last sync and aren't listed in asked.
 func (p *Syncer) silentAndUnasked(asked []api.Partnership) []api.Partnership {
 	away := silentAmong(p.last.Load().results)
 	return slicesx.Filter(away, func(o api.Partnership) bool {
@@ -96,8 +98,9 @@ func (p *Syncer) silentAndUnasked(asked []api.Partnership) []api.Partnership {
 	})
 }
 
-// withdrawOffer ends the offer of the last confirmed change. It returns a warning for each absent partner that was
-// said to follow it.
+// withdrawOffer is called when an operator changes the config on this node only. It stops other nodes from catching up
+// with the last config that was confirmed for the pair, and returns a warning for each absent node that was expected
+// to.
 func (p *Syncer) withdrawOffer() (warnings []string) {
 	for _, o := range p.last.Load().results {
 		if o.Problem != "" && p.configs.state().missedBy(o.Node) {
@@ -109,12 +112,14 @@ func (p *Syncer) withdrawOffer() (warnings []string) {
 	return warnings
 }
 
-// Keep implements api.Partner. It confirms a change of the pair on this node, at the request of a partner.
+// Keep implements api.Partner. It confirms a haldir reload --pair on this node at another node's request.
 func (p *Syncer) Keep(ctx context.Context) (api.ConfirmResult, error) {
 	return p.Reloader.Confirm(ctx, reload.AllNodes, p.configs.installed)
 }
 
-// Confirm makes the last change permanent, also on the partners.
+// Confirm implements haldir confirm. It makes the last config change permanent on this node, and on the other nodes
+// that are waiting for a haldir reload --pair to be confirmed. It also works if only the other nodes have a change to
+// confirm.
 func (p *Syncer) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 	p.configs.confirming.Add(1)
 	defer p.Wake()
@@ -164,7 +169,8 @@ func (p *Syncer) Confirm(ctx context.Context) (api.ConfirmResult, error) {
 	return result, nil
 }
 
-// markSilent names the cause of a failed request to a partner that is away: it is silent.
+// markSilent replaces the error in each failed result with api.PartnerSilent if that node has stopped or isn't sending
+// status messages, since that's the real cause.
 func (p *Syncer) markSilent(others []api.Partnership) {
 	_ = p.node.Visit(p.env.Background, func(v nodeview.View, _ *override.Store) error {
 		running := slicesx.Filter(v.Alive(), func(other peermsg.Peer) bool { return !eligibility.Stopped(other) })

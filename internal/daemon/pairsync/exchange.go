@@ -17,22 +17,22 @@ import (
 )
 
 const (
-	// ExchangeInterval is the time between two exchanges while nothing happens.
+	// ExchangeInterval is how often the nodes sync with each other while nothing changes.
 	ExchangeInterval = 5 * time.Second
-	// exchangeTimeout is how long the other directors may take to answer.
+	// exchangeTimeout is how long the other nodes have to respond.
 	exchangeTimeout = 3 * time.Second
-	// operatorTimeout is how long an operator waits for an exchange. It allows for an earlier exchange that is still
-	// running.
+	// operatorTimeout is how long ExchangeAll, and so an operator's command, waits for a sync. It leaves time for an
+	// earlier sync that's still running to finish first.
 	operatorTimeout = 2*exchangeTimeout + time.Second
 )
 
-// Two problems that a partner can have.
+// Values of api.Partnership.Problem for a node that this one couldn't sync with.
 const (
-	silent   = api.PartnerSilent           // it is away
-	notAsked = "it has not been asked yet" // its exchange has not ended in time
+	silent   = api.PartnerSilent           // the node is away: it has stopped or isn't sending status messages
+	notAsked = "it has not been asked yet" // the sync with the node didn't finish in time
 )
 
-// Run exchanges records with the other directors after each call of Wake and from time to time, until ctx ends.
+// Run syncs with the other nodes every ExchangeInterval and after each call to Wake, until ctx is done.
 func (p *Syncer) Run(ctx context.Context) {
 	_ = p.node.Visit(ctx, func(v nodeview.View, store *override.Store) error {
 		p.resumeMaintenance(v, store)
@@ -41,7 +41,7 @@ func (p *Syncer) Run(ctx context.Context) {
 	for {
 		p.node.RereadAdvertKeys(ctx)
 		p.ExchangeAll(ctx)
-		p.configs.save() // repeats a write that has failed
+		p.configs.save() // retry if an earlier write failed
 		select {
 		case <-ctx.Done():
 			return
@@ -51,14 +51,14 @@ func (p *Syncer) Run(ctx context.Context) {
 	}
 }
 
-// ExchangeAll exchanges records with all other directors, and returns the result for each. Without a key there are no
-// results.
+// ExchangeAll syncs with all other nodes and returns the result for each, or nothing if this node has no pair key. If
+// the sync doesn't finish in time, it returns the nodes from the previous one, each with a problem.
 func (p *Syncer) ExchangeAll(ctx context.Context) []api.Partnership {
 	if p.link == nil {
 		return nil
 	}
 	results, err := p.exchanges.Wait(ctx, operatorTimeout)
-	if err != nil { // the disk with the keys may not answer
+	if err != nil { // for example, the disk with the key file isn't responding
 		results = slicesx.Map(p.last.Load().results, func(r api.Partnership) api.Partnership {
 			r.Problem = cmp.Or(r.Problem, notAsked)
 			return r
@@ -67,7 +67,8 @@ func (p *Syncer) ExchangeAll(ctx context.Context) []api.Partnership {
 	return results
 }
 
-// exchangeOnce is one exchange with all other directors. Only Syncer.exchanges calls it.
+// exchangeOnce rereads the pair keys, syncs once with all other nodes, and stores the outcome in p.last. It also
+// retries writing a confirmed config to disk. Only Syncer.exchanges may call it, so that runs don't overlap.
 func (p *Syncer) exchangeOnce() []api.Partnership {
 	next := outcome{keyErr: p.useKeys()}
 	ctx, cancel := context.WithTimeout(p.env.Background, exchangeTimeout)
@@ -86,8 +87,9 @@ func (p *Syncer) exchangeOnce() []api.Partnership {
 	return next.results
 }
 
-// setShown sets the results for the status. A node that could not be reached keeps its previous result until it has
-// been unreachable for an ExchangeInterval, because a link that has just returned loses the first packets.
+// setShown fills in o.shown, the results that haldir status displays. A node that can't be reached keeps its result
+// from the previous outcome until it has been unreachable for an ExchangeInterval, because a link that has just come
+// back loses the first packets.
 func (o *outcome) setShown(before *outcome) {
 	o.shown = slices.Clone(o.results)
 	for i, r := range o.results {
@@ -114,7 +116,8 @@ func hasPeer(peers []peermsg.Peer, name string) bool {
 	return slices.ContainsFunc(peers, func(p peermsg.Peer) bool { return p.Node == name })
 }
 
-// exchangeWithAll exchanges records with every director that may have the same key, and records the results.
+// exchangeWithAll syncs in parallel with every live node that may have the same pair key, and stores the results in o.
+// A node that's expected but isn't sending status messages is recorded as silent.
 func (p *Syncer) exchangeWithAll(ctx context.Context, o *outcome) {
 	began := time.Now()
 	o.unreached = make(map[string]time.Time)
@@ -143,7 +146,7 @@ func (p *Syncer) exchangeWithAll(ctx context.Context, o *outcome) {
 	for i, other := range others {
 		alreadyReached := hasPeer(o.reached, other.Node)
 		switch {
-		case alreadyReached: // other senders may have used the same name, such as a previous process
+		case alreadyReached: // another sender, such as a previous process, may have used the same name
 		case errs[i] != nil && eligibility.Stopped(other): // it counts as silent
 		case errs[i] != nil:
 			problems[other.Node] = reason(errs[i])
@@ -161,8 +164,9 @@ func (p *Syncer) exchangeWithAll(ctx context.Context, o *outcome) {
 	}
 }
 
-// expectedNodes returns the nodes that the configuration names. If it names none, it returns the directors that were
-// heard and have proven the key before.
+// expectedNodes returns the names of the nodes that this one should be able to sync with, which are normally the ones
+// in the config. If the config names none, it returns the nodes that have been heard and that have proved before that
+// they have the pair key.
 func expectedNodes(v nodeview.View, known map[string]partnerInfo) (names []string) {
 	if len(v.Nodes) > 0 {
 		return v.Nodes
@@ -176,7 +180,8 @@ func expectedNodes(v nodeview.View, known map[string]partnerInfo) (names []strin
 	return names
 }
 
-// peersToAsk returns the other directors that are alive and may have the same key.
+// peersToAsk returns the other nodes to sync with: those that belong to this cluster and are sending status messages.
+// Whether they have the same pair key only shows when this node connects.
 func peersToAsk(v nodeview.View) []peermsg.Peer {
 	return slicesx.Filter(v.AllPeers, func(other peermsg.Peer) bool {
 		if other.Node == v.Config.Node || other.Silent(v.Now) {
@@ -187,7 +192,8 @@ func peersToAsk(v nodeview.View) []peermsg.Peer {
 	})
 }
 
-// exchangeWith sends the records of this node to another director, and merges those in its answer.
+// exchangeWith syncs with one other node: it sends this node's records, merges the ones in the response, and remembers
+// the address that answered.
 func (p *Syncer) exchangeWith(ctx context.Context, other peermsg.Peer) error {
 	ours, err := p.export(ctx, api.Exchange{Node: other.Node})
 	if err != nil {
@@ -205,7 +211,8 @@ func (p *Syncer) exchangeWith(ctx context.Context, other peermsg.Peer) error {
 	return nil
 }
 
-// Exchange implements api.Partner.
+// Exchange implements api.Partner. It merges the records in another node's sync request, and responds with this node's
+// records.
 func (p *Syncer) Exchange(ctx context.Context, theirs api.Exchange) (api.Exchange, error) {
 	const answered = false
 	if err := p.merge(ctx, theirs.Node, theirs, answered); err != nil {
@@ -214,7 +221,8 @@ func (p *Syncer) Exchange(ctx context.Context, theirs api.Exchange) (api.Exchang
 	return p.export(ctx, theirs)
 }
 
-// export builds a message with the records of this node. For theirs, see Shared.Export.
+// export builds a sync message with this node's records. For a response, theirs is the request being answered. For a
+// request, it only holds the other node's name.
 func (p *Syncer) export(ctx context.Context, theirs api.Exchange) (api.Exchange, error) {
 	ours := api.Exchange{Node: p.name()}
 	for _, s := range p.Shared {
@@ -226,7 +234,8 @@ func (p *Syncer) export(ctx context.Context, theirs api.Exchange) (api.Exchange,
 	return ours, nil
 }
 
-// merge checks that a message is from the expected node, and adopts its newer records. For answered, see Shared.Merge.
+// merge adopts the newer records in the sync message theirs, after checking that it's from the node called from and
+// that this isn't our own name. answered is true for a response, and false for a request.
 func (p *Syncer) merge(ctx context.Context, from string, theirs api.Exchange, answered bool) error {
 	ownName := p.name()
 	if theirs.Node != from || from == ownName {

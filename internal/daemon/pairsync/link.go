@@ -12,24 +12,27 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Link carries the requests between directors that have the same pair key.
+// Link carries requests in both directions between nodes that have the same pair key.
 type Link interface {
-	// UseKeys makes the link accept only directors with one of the keys, and ends all that was opened with other
-	// keys. Without keys it refuses every director. UseKeys and Close are called by one goroutine at a time.
+	// UseKeys makes the link accept only nodes that have one of the given keys, and cuts off connections that were
+	// opened before the keys changed. With no keys, it refuses every node. UseKeys and Close must not be called
+	// concurrently.
 	UseKeys(keys []secret.Key) error
-	// Close stops listening until UseKeys gets a key.
+	// Close stops listening until UseKeys is next called with a key.
 	Close()
-	// Keyed reports whether the link has a key.
+	// Keyed reports whether the link has at least one pair key.
 	Keyed() bool
-	// Client returns another director. The argument by names the operator who makes the requests.
+	// Client returns a client for sending requests to the node other. by names the operator on whose behalf they're
+	// made.
 	Client(other peermsg.Peer, by string) api.Partner
 }
 
-// Connector returns a link that passes the requests of other directors to server.
+// Connector creates a Link that passes incoming requests from other nodes to server.
 type Connector func(server api.Partner, env nodeview.Env) Link
 
-// useKeys reads the key file, so that a new file takes effect by itself. If the file cannot be read, this node keeps
-// listening but refuses each connection, and the other directors report that it has no usable key.
+// useKeys reads the pair key file and passes the keys to the link. It runs before every sync, so a new key file takes
+// effect automatically. If there is no key, the link stops listening. If the file can't be read, the link keeps
+// listening but refuses every connection, so that the other nodes can report that this one has no usable key.
 func (p *Syncer) useKeys() error {
 	keys, readErr := p.Keys()
 	if readErr == nil {
@@ -47,7 +50,7 @@ func (p *Syncer) useKeys() error {
 	return cmp.Or(linkErr, readErr)
 }
 
-// keyID identifies a key in the record of the overrides, without revealing it.
+// keyID returns a short identifier for a pair key, which can be stored with the overrides without revealing the key.
 func keyID(k secret.Key) string {
 	const length = 8 // in bytes
 	derived := k.Derive("orders")

@@ -16,10 +16,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// overrides is the Shared for the overrides of real servers, and for the requests about maintenance.
+// overrides implements Shared for real server overrides (drain, disable and weight) and for maintenance requests.
 type overrides struct{ syncer *Syncer }
 
-// Export implements Shared.
+// Export implements Shared. It adds the overrides and maintenance records that apply to the whole pair.
 func (o overrides) Export(ctx context.Context, to *api.Exchange, _ api.Exchange) error {
 	return o.syncer.node.Visit(ctx, func(_ nodeview.View, store *override.Store) error {
 		to.Overrides = store.Shared()
@@ -27,7 +27,8 @@ func (o overrides) Export(ctx context.Context, to *api.Exchange, _ api.Exchange)
 	})
 }
 
-// Merge implements Shared.
+// Merge implements Shared. Besides adopting newer records, it remembers the other node's progress with each drain, and
+// acts on any new request about this node's maintenance mode.
 func (o overrides) Merge(ctx context.Context, theirs api.Exchange, _ bool) error {
 	return o.syncer.node.Visit(ctx, func(v nodeview.View, store *override.Store) error {
 		drains := slicesx.Filter(theirs.Overrides, func(o desired.Override) bool {
@@ -46,8 +47,9 @@ func (o overrides) Merge(ctx context.Context, theirs api.Exchange, _ bool) error
 	})
 }
 
-// DrainElsewhere returns how far the partners are with a drain, for a node that does not have the connections. It
-// also returns the result of the last exchange with each partner.
+// DrainElsewhere returns a real server drain with its progress as the other nodes report it, for use on a node that
+// doesn't have the connections itself. It also returns the result of the last sync with each node. If the drain only
+// applies to this node, or there are no other nodes, it returns the drain unchanged.
 func (p *Syncer) DrainElsewhere(drain desired.Override) (api.Override, []api.Partnership) {
 	others := p.last.Load().results
 	if drain.Here || len(others) == 0 {
@@ -63,7 +65,7 @@ func (p *Syncer) DrainElsewhere(drain desired.Override) (api.Override, []api.Par
 			hasEnded := o.Stamp >= drain.Stamp && !o.Ended.IsZero()
 			if sameServer && hasEnded {
 				drain.Ended = o.Ended
-				drain.Until = o.Until // from the same node as Ended, so that both times are of one clock
+				drain.Until = o.Until // from the same node as Ended, so that both times use the same clock
 				drain.Left = max(drain.Left, o.Left)
 			}
 		}
@@ -71,9 +73,9 @@ func (p *Syncer) DrainElsewhere(drain desired.Override) (api.Override, []api.Par
 	return drain.Override, others
 }
 
-// RequestMaintenance passes a request on to another node. That node decides whether it follows the request, because
-// only it knows whether another node can take over. If that node cannot be reached, it gets the most recent request
-// later.
+// RequestMaintenance asks another node to turn its maintenance mode on or off, and waits for the answer. That node
+// makes the decision, because only it knows whether another node can take over. If it can't be reached, the result's
+// Later field says why, and the node gets the most recent request when it's back.
 func (p *Syncer) RequestMaintenance(
 	ctx context.Context, request api.MaintenanceRequest,
 ) (api.MaintenanceResult, error) {
@@ -149,7 +151,8 @@ func (p *Syncer) RequestMaintenance(
 	return result, nil
 }
 
-// awaitAnswer waits until the record of a node's maintenance is newer than the request with the given stamp.
+// awaitAnswer waits for the named node to answer the maintenance request with the given stamp, which it does by
+// publishing a maintenance record with a higher stamp. It returns that record.
 func (p *Syncer) awaitAnswer(ctx context.Context, name string, stamp int64) (answer desired.Override, err error) {
 	for {
 		var seen nodeview.View
@@ -170,20 +173,22 @@ func (p *Syncer) awaitAnswer(ctx context.Context, name string, stamp int64) (ans
 	}
 }
 
-// resumeMaintenance compares the maintenance with its record at a start. It runs in Node.Visit.
+// resumeMaintenance runs at startup, and reconciles this node's actual maintenance mode with the maintenance record
+// that it shares with the other nodes. It must be called inside Node.Visit.
 func (p *Syncer) resumeMaintenance(v nodeview.View, store *override.Store) {
 	record := store.MaintenanceOf(v.Config.Node)
 	inMaintenance := v.Maintenance != nil
 	switch {
-	case record.Waits(): // a crash has kept this node from following it
+	case record.Waits(): // a crash kept this node from acting on the request
 		p.followMaintenance(v, store)
-	case record.Followed() != inMaintenance: // an operator created or removed its file while haldir was down
+	case record.Followed() != inMaintenance: // the maintenance file was added or removed while haldir was down
 		p.answer(v, store, api.Override{})
 	}
 }
 
-// followMaintenance follows a request that was given on another node, or that this node has lost with its state
-// directory. It runs in Node.Visit.
+// followMaintenance turns this node's maintenance mode on or off in the background to match its shared maintenance
+// record. The record may be a request from another node, or this node's own state that it lost along with its state
+// directory. If the change is refused, it tells the other nodes why. It must be called inside Node.Visit.
 func (p *Syncer) followMaintenance(v nodeview.View, store *override.Store) {
 	record := store.MaintenanceOf(v.Config.Node)
 	inMaintenance := v.Maintenance != nil
@@ -230,7 +235,8 @@ func (p *Syncer) followMaintenance(v nodeview.View, store *override.Store) {
 	})
 }
 
-// answer tells the other directors whether this node is in maintenance.
+// answer records whether this node is in maintenance mode and starts a sync to tell the other nodes. o may name the
+// operator and give the reason for a refusal. It must be called inside Node.Visit.
 func (p *Syncer) answer(v nodeview.View, store *override.Store, o api.Override) {
 	o.At = v.Now
 	o.Ended = v.Now

@@ -20,20 +20,21 @@ import (
 )
 
 const (
-	// DefaultConfirm is how long a change of the pair waits to be confirmed if the operator does not choose a time.
+	// DefaultConfirm is how long the operator has to confirm a haldir reload --pair if the command doesn't give a time.
 	DefaultConfirm = 2 * time.Minute
-	// undoTimeout is how long the nodes may take to return to the previous configuration after a failure.
+	// undoTimeout is how long the nodes have to roll back after a haldir reload --pair fails on one of them.
 	undoTimeout = 30 * time.Second
 )
 
-// pairStep is the part of one node in a reload of the pair.
+// pairStep is one node's part in a haldir reload --pair: its latest result, and the function that sends it a reload
+// request.
 type pairStep struct {
 	api.NodeReload
 	apply func(context.Context, api.ReconfigureRequest) (api.ReloadResult, error)
 }
 
-// run performs the step. The result errorLines lists all errors, each prefixed with the node name. The result err is
-// set if the node has not answered.
+// run sends a reload request to the step's node and stores the result in s. errorLines lists all errors, each prefixed
+// with the node's name. err is only set if the request itself failed, as opposed to the config being refused.
 func (s *pairStep) run(ctx context.Context, request api.ReconfigureRequest) (errorLines []string, err error) {
 	s.ReloadResult, err = s.apply(ctx, request)
 	if err != nil {
@@ -43,9 +44,9 @@ func (s *pairStep) run(ctx context.Context, request api.ReconfigureRequest) (err
 	return errorLines, err
 }
 
-// Reload applies the files of this node on all directors with the same key. First it checks the files everywhere,
-// then it applies them on one node after the other. Each node returns to its previous configuration by itself unless an
-// operator confirms the change, so the failure of one node cannot prevent the rollback on the other nodes.
+// Reload implements haldir reload --pair: it applies this node's config files on every node with the same pair key. It
+// validates them on all nodes first, and then applies them on one node after another. Each node rolls back on its own
+// timer unless an operator confirms the change, so one node's failure can't prevent the others from rolling back.
 func (p *Syncer) Reload(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
 	others := p.ExchangeAll(ctx)
 	next, err := p.Reloader.Prepare(ctx, api.ReconfigureRequest{DryRun: true})
@@ -73,6 +74,7 @@ func (p *Syncer) Reload(ctx context.Context, request api.ReconfigureRequest) (ap
 		return api.ReloadResult{}, err
 	}
 	change := &api.Change{From: next.Config.Node, Files: next.Config.Texts}
+	// Secrets aren't copied, so send the digest to let each node verify that it has the same ones.
 	if len(next.Config.Secrets) > 0 {
 		change.Digest = next.Config.Digest()
 	}
@@ -81,7 +83,7 @@ func (p *Syncer) Reload(ctx context.Context, request api.ReconfigureRequest) (ap
 		result.Errors = append(result.Errors, errorLines...)
 	}
 
-	if master { // apply the change on the backups first, because clients do not notice a failure there
+	if master { // change the backups first, because clients don't notice a failure there
 		local := steps[0]
 		remote := steps[1:]
 		steps = append(remote, local)
@@ -108,14 +110,14 @@ func (p *Syncer) Reload(ctx context.Context, request api.ReconfigureRequest) (ap
 	return result, nil
 }
 
-// partnersLeftBehind returns an error for each partner that would get the next configuration neither now nor at its
-// return.
+// partnersLeftBehind returns an error line for each node in others that wouldn't get the config next, either now or
+// when it returns from being away.
 func (p *Syncer) partnersLeftBehind(others []api.Partnership, next *config.Config) (errorLines []string) {
 	running := p.Reloader.State().Config
 	sync := p.configs.state()
 	replaced := sync.replacing(running.Digest())
-	if running.Digest() == next.Digest() { // nothing will be confirmed, so only the present offer counts
-		replaced = replaced[:len(replaced)-1] // drop the digest of the running configuration
+	if running.Digest() == next.Digest() { // nothing will be confirmed, so only the last confirmed config counts
+		replaced = replaced[:len(replaced)-1] // drop the running config's digest
 	}
 	for _, o := range others {
 		why := o.Problem
@@ -129,16 +131,18 @@ func (p *Syncer) partnersLeftBehind(others []api.Partnership, next *config.Confi
 	return errorLines
 }
 
+// silentAmong returns the results for the nodes that are away.
 func silentAmong(partners []api.Partnership) []api.Partnership {
 	return slicesx.Filter(partners, func(o api.Partnership) bool { return o.Problem == silent })
 }
 
-// applyChange applies a change that all nodes have checked, and records where it waits to be confirmed.
+// applyChange applies a config that all nodes have validated, stores the outcome in result, and remembers which other
+// nodes are waiting for a confirmation.
 func (p *Syncer) applyChange(
 	ctx context.Context, steps []pairStep, r api.ReconfigureRequest, result *api.ReloadResult,
 ) {
 	defer p.Wake()
-	until := time.Now().Add(r.Confirm.Duration()) // the other nodes answer with their own clocks
+	until := time.Now().Add(r.Confirm.Duration()) // use our clock, since the other nodes' deadlines are by theirs
 	result.Errors = applyAll(ctx, steps, r)
 	result.Applied = len(result.Errors) == 0
 	if !result.Applied {
@@ -155,15 +159,15 @@ func (p *Syncer) applyChange(
 	}
 }
 
-// The ranks of steps, in the order in which the steps run.
+// The values of pairStep.rank, in the order in which nodes apply a config change.
 const (
 	rankNormal      = iota
 	rankAfterOthers // other nodes must have the change first
 	rankUnchanged   // the node already has the change
 )
 
-// rank returns when a node applies a change: nodes with a low rank come first. A node that already has the change comes
-// last, because nothing may change there if another node fails.
+// rank returns the node's place in the order of applying a config change, lowest first. A node that already has the new
+// config comes last, because nothing may change there if another node fails.
 func (s pairStep) rank() int {
 	switch {
 	case len(s.Changes) == 0:
@@ -174,14 +178,14 @@ func (s pairStep) rank() int {
 	return rankNormal
 }
 
-// applyAll applies a change on one node after the other. If one node fails, all nodes return to their previous
-// configuration, and applyAll returns the reasons.
+// applyAll applies a config change on one node after another. If a node fails, it stops, rolls back the nodes that have
+// changed, and returns the errors. It returns nil on success.
 func applyAll(ctx context.Context, steps []pairStep, request api.ReconfigureRequest) []string {
 	for i := range steps {
 		s := &steps[i]
 		losses := s.Losses
 		errorLines, err := s.run(ctx, request)
-		s.Losses = losses // from the first check, before any node had the change
+		s.Losses = losses // keep the warnings from the dry run, before any node had the change
 		if len(errorLines) == 0 {
 			continue
 		}
@@ -196,8 +200,8 @@ func applyAll(ctx context.Context, steps []pairStep, request api.ReconfigureRequ
 	return nil
 }
 
-// undoAll returns nodes to their previous configuration, even if ctx has ended. It returns a line for each node on
-// which that fails. Such a node rolls back by itself after confirmTimeout.
+// undoAll rolls the given nodes back to their previous config, even if ctx is already done. It returns an error line
+// for each node where that fails. Such a node will roll back on its own after confirmTimeout.
 func undoAll(ctx context.Context, changed []pairStep, confirmTimeout time.Duration) (errorLines []string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
@@ -211,8 +215,9 @@ func undoAll(ctx context.Context, changed []pairStep, confirmTimeout time.Durati
 	return errorLines
 }
 
-// splitBrainErrors returns an error for each [[vrrp]] block that would have two masters while only some nodes have a
-// change.
+// splitBrainErrors returns an error line for each [[vrrp]] block that would have two masters while only some of the
+// nodes run the config next, because they would ignore each other's adverts. That can't happen if one side is out of
+// the election, as in maintenance mode.
 func splitBrainErrors(v nodeview.View, store *override.Store, next reload.Candidate) (errorLines []string) {
 	routerElects := func(router string) bool { return v.Roles[router].State != vrrp.Init }
 	nodeElects := func(name string) bool { return !store.MaintenanceOf(name).Followed() }
@@ -228,7 +233,8 @@ func splitBrainErrors(v nodeview.View, store *override.Store, next reload.Candid
 	return errorLines
 }
 
-// Apply implements api.Partner.
+// Apply implements api.Partner. It performs this node's part of a haldir reload --pair: it validates or applies the
+// config files in the request, or rolls back such a change that's still unconfirmed.
 func (p *Syncer) Apply(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
 	hasFiles := request.Change != nil && len(request.Change.Files) > 0
 	switch {

@@ -10,73 +10,75 @@ import (
 )
 
 const (
-	// maxReplaced is how many earlier configurations this node remembers, so that it recognises the configuration of
-	// a director that was away.
+	// maxReplaced is how many earlier configs this node remembers the digests of, so that it can recognize the config
+	// of a node that has been away.
 	maxReplaced = 16
-	// retryFollow is the pause before a director tries again to apply a change that it has missed.
+	// retryFollow is how long a node waits before it tries again to apply a confirmed config that it missed.
 	retryFollow = 30 * time.Second
 )
 
-// configSync decides when this node follows the configuration of a partner. It is a state machine: it has no
-// goroutine, clock or file, and returns actions.
+// configSync decides when this node should catch up with a config that was confirmed on another node. It's a state
+// machine with no goroutines, clock or files: step takes an input and returns actions for the caller to perform.
 //
-// The nodes share the latest intention of an operator, as an api.Confirmed. With a digest, it offers the configuration
-// that a node has run ever since it was confirmed for the pair. Without one, it says that an operator has changed a
-// single node since, and ends all older offers.
+// The nodes share one api.Confirmed record, which says what an operator did last. The record with the highest stamp
+// wins. If it has a digest, it's an "offer": that config was confirmed for the pair, the sender has run it ever since,
+// and a node that missed it may apply it. If it has no digest, an operator has since changed a single node, which
+// cancels all older offers.
 type configSync struct {
 	confirmed api.Confirmed
-	partners  map[string]partnerInfo // by node; replaced, never changed
+	partners  map[string]partnerInfo // by node name; the map is replaced, never modified
 
-	tried   int64     // the stamp of the last offer that this node tried to follow
-	retryAt time.Time // when it may try that offer again
+	tried   int64     // the stamp of the last confirmed config that this node tried to catch up with
+	retryAt time.Time // the earliest time to try that config again
 }
 
-// partnerInfo is what this node last knew of a partner. It is all that this node has while the partner is away, or
-// while a change keeps the nodes from hearing each other. It outlives a reboot.
+// partnerInfo is what this node last knew about another node with the same pair key. It's all there is to go on while
+// that node is away, or while a config change keeps the nodes from hearing each other. It's saved to disk and survives
+// a reboot.
 type partnerInfo struct {
 	// Interface and Address are where the partner last answered.
 	Interface string     `json:"interface,omitempty"`
 	Address   netip.Addr `json:"address,omitzero"`
-	Digest    string     `json:"digest,omitempty"` // of its configuration, without a change that waits
-	Stamp     int64      `json:"stamp,omitempty"`  // of its api.Confirmed
-	Waits     bool       `json:"waits,omitempty"`  // a change of the pair waits to be confirmed there
+	Digest    string     `json:"digest,omitempty"` // its config's digest, ignoring an unconfirmed change
+	Stamp     int64      `json:"stamp,omitempty"`  // the stamp of its api.Confirmed record
+	Waits     bool       `json:"waits,omitempty"`  // it has an unconfirmed haldir reload --pair
 }
 
-// localConfig describes the configuration of this node.
+// localConfig is what configSync needs to know about this node's running config.
 type localConfig struct {
 	digest      string
-	settled     string // the digest without a change of the pair that waits
-	waits       bool   // a change waits to be confirmed
-	waitsOnPair bool   // that change was made for the pair
+	settled     string // the digest from before an unconfirmed haldir reload --pair, otherwise the same as digest
+	waits       bool   // a config change is waiting to be confirmed
+	waitsOnPair bool   // that change was made with haldir reload --pair
 }
 
-// input is something that has happened.
+// input is an event for configSync.step.
 type input interface{ isInput() }
 
 type (
-	// heard is a message of a partner.
+	// heard says that a sync request or response has arrived from another node.
 	heard struct {
 		api.Exchange
-		isAnswer  bool // it answers a request of this node
-		haveFiles bool // this node has the files that the partner runs
-		overtaken bool // this node has reloaded since it compared those files with its own, so the result is outdated
+		isAnswer  bool // it's the response to this node's request
+		haveFiles bool // this node has a copy of the config files that the sender is running
+		overtaken bool // this node reloaded while comparing those files with its own, so the result is stale
 	}
-	// answeredAt says where a partner has answered.
+	// answeredAt says that another node has answered a request at the given interface and address.
 	answeredAt struct {
 		node, iface string
 		address     netip.Addr
 	}
-	// waitsOn says whether a change of the pair waits to be confirmed on a partner.
+	// waitsOn says whether a haldir reload --pair is waiting to be confirmed on the named node.
 	waitsOn struct {
 		node  string
 		waits bool
 	}
-	// changedAlone says that an operator has changed only this node.
+	// changedAlone says that an operator has reloaded or rolled back the config on this node only.
 	changedAlone struct{}
-	// installed says that a confirmed change of the pair is in the files of this node. The field before is the digest
-	// of the configuration that the change replaced.
+	// installed says that a confirmed haldir reload --pair is in this node's config files. digest identifies the new
+	// config, and before identifies the one that it replaced.
 	installed struct{ digest, before string }
-	// followed says that this node has applied the offer of a partner.
+	// followed says that this node has caught up by applying a config that was confirmed on another node.
 	followed struct{ offer api.Confirmed }
 )
 
@@ -87,18 +89,19 @@ func (changedAlone) isInput() {}
 func (installed) isInput()    {}
 func (followed) isInput()     {}
 
-// action is work for the caller of step.
+// action is something that configSync.step asks its caller to do.
 type action interface{ isAction() }
 
 type (
-	// saveConfirmed and savePartners store a part of the state.
+	// saveConfirmed and savePartners write configSync.confirmed and configSync.partners to disk.
 	saveConfirmed struct{}
 	savePartners  struct{}
-	// ask starts an exchange.
+	// ask syncs with the other nodes right away.
 	ask struct{}
-	// confirm confirms the change that waits here, because a partner has confirmed it.
+	// confirm confirms this node's unconfirmed config change, because it has already been confirmed on the node
+	// confirmedOn.
 	confirm struct{ confirmedOn string }
-	// follow applies the files of a partner.
+	// follow catches up with a confirmed config by applying the config files received from the node called from.
 	follow struct {
 		from  string
 		offer api.Confirmed
@@ -112,8 +115,9 @@ func (ask) isAction()           {}
 func (confirm) isAction()       {}
 func (follow) isAction()        {}
 
-// newConfigSync continues from the stored state. A node that has started with other files no longer has an offer.
-// The function settled returns the digest of those files. It is slow, so a start without an offer does not call it.
+// newConfigSync restores a configSync from its saved state. If haldir has started with a different config than the
+// confirmed one, this node stops offering that config to others. settled returns the running config's digest. It's
+// slow, so it's only called if there's a confirmed config to compare with.
 func newConfigSync(confirmed api.Confirmed, partners map[string]partnerInfo, settled func() string) configSync {
 	if confirmed.Digest != "" && confirmed.Digest != settled() {
 		confirmed = api.Confirmed{Stamp: confirmed.Stamp}
@@ -121,7 +125,7 @@ func newConfigSync(confirmed api.Confirmed, partners map[string]partnerInfo, set
 	return configSync{confirmed: confirmed, partners: partners}
 }
 
-// step takes one input, and returns what has to be done.
+// step updates the state machine for one event, and returns the actions that the caller has to perform.
 func (s *configSync) step(now time.Time, local localConfig, in input) []action {
 	switch in := in.(type) {
 	case heard:
@@ -147,12 +151,14 @@ func (s *configSync) step(now time.Time, local localConfig, in input) []action {
 	case installed:
 		return s.offer(now, in)
 	case followed:
-		return s.announce(in.offer) // the exchange also installs the files
+		return s.announce(in.offer) // the sync that this starts also writes the config files to disk
 	}
 	return nil
 }
 
-// consider decides what the intention of a partner means for this node.
+// consider decides how this node reacts to the api.Confirmed record in another node's message. It ignores the record
+// unless it's newer than this node's. Otherwise, it may ask for the config files, confirm this node's pending change,
+// apply the other node's config, or just store the record.
 func (s *configSync) consider(now time.Time, local localConfig, theirs heard) []action {
 	offer := theirs.Confirmed
 	if offer.Stamp <= s.confirmed.Stamp {
@@ -166,7 +172,7 @@ func (s *configSync) consider(now time.Time, local localConfig, theirs heard) []
 		if tried {
 			return nil
 		}
-		return []action{ask{}} // only an answer has the files
+		return []action{ask{}} // only a response carries the config files
 	}
 	partnerRunsOffer := offer.Digest == theirs.Digest && !theirs.Waits
 	if !partnerRunsOffer || theirs.overtaken {
@@ -178,7 +184,7 @@ func (s *configSync) consider(now time.Time, local localConfig, theirs heard) []
 	if local.waitsOnPair && runsOffer && replacesOurs { // this node has missed only the confirmation
 		return []action{confirm{confirmedOn: theirs.Node}}
 	}
-	if local.waits { // the operator decides first
+	if local.waits { // the operator has to confirm or roll back this node's change first
 		return nil
 	}
 	if runsOffer {
@@ -193,14 +199,15 @@ func (s *configSync) consider(now time.Time, local localConfig, theirs heard) []
 	return []action{follow{from: theirs.Node, offer: offer, again: tried}}
 }
 
-// offer records a confirmed change for directors that are away.
+// offer records a newly confirmed and installed config, along with the configs that it replaces, so that a node that's
+// away can apply it when it returns.
 func (s *configSync) offer(now time.Time, change installed) []action {
 	if s.confirmed.Digest == change.digest {
 		return nil
 	}
 	before := []string{change.before}
 	for _, name := range slices.Sorted(maps.Keys(s.partners)) {
-		// A partner returns to its own configuration if it stops before the confirmation reaches it.
+		// A partner goes back to its old config if it stops before the confirmation reaches it.
 		other := s.partners[name]
 		mayReturn := other.Waits && other.Digest != ""
 		if mayReturn && !slices.Contains(before, other.Digest) {
@@ -215,19 +222,21 @@ func (s *configSync) offer(now time.Time, change installed) []action {
 	return s.announce(intention)
 }
 
-// adopt replaces the intention of this node.
+// adopt replaces this node's record of the last confirmed config, and returns the action that saves it.
 func (s *configSync) adopt(intention api.Confirmed) []action {
 	s.confirmed = intention
 	return []action{saveConfirmed{}}
 }
 
-// announce adopts an intention, and tells the partners.
+// announce replaces this node's record of the last confirmed config, and returns the actions that save it and send it
+// to the other nodes.
 func (s *configSync) announce(intention api.Confirmed) []action {
 	actions := s.adopt(intention)
 	return append(actions, ask{})
 }
 
-// remember replaces what is known of a partner. It copies the map, because readers may hold the old one.
+// remember stores what's known about the named node, and returns the action that saves it. It copies the map because
+// readers may still be using the old one.
 func (s *configSync) remember(name string, known partnerInfo) []action {
 	partners := make(map[string]partnerInfo)
 	maps.Copy(partners, s.partners)
@@ -236,7 +245,8 @@ func (s *configSync) remember(name string, known partnerInfo) []action {
 	return []action{savePartners{}}
 }
 
-// nextStamp returns a stamp that is higher than all known ones.
+// nextStamp returns the sequence number for a new api.Confirmed record. It's the current time in milliseconds, raised
+// if necessary to exceed every stamp that this node has seen.
 func (s configSync) nextStamp(now time.Time) int64 {
 	next := max(now.UnixMilli(), s.confirmed.Stamp+1)
 	for _, other := range s.partners {
@@ -245,8 +255,8 @@ func (s configSync) nextStamp(now time.Time) int64 {
 	return next
 }
 
-// replacing returns the value of api.Confirmed.Replaced for a change that replaces the configurations with the given
-// digests. A node that runs one of the listed configurations may follow that change.
+// replacing returns api.Confirmed.Replaced for a new change: the current list plus the given config digests, limited to
+// the newest maxReplaced. A node may only catch up with the change if it's running one of the listed configs.
 func (s configSync) replacing(digests ...string) []string {
 	all := slices.Concat(s.confirmed.Replaced, digests)
 	if excess := len(all) - maxReplaced; excess > 0 {
@@ -255,13 +265,15 @@ func (s configSync) replacing(digests ...string) []string {
 	return all
 }
 
-// offersTo reports whether a partner would accept the present offer, with the configuration that it last ran.
+// offersTo reports whether the named node would apply the last confirmed config when it returns, judging by the config
+// that it was last seen running.
 func (s configSync) offersTo(name string) bool {
 	stillListed := s.replacing() // without those beyond maxReplaced
 	return slices.Contains(stillListed, s.partners[name].Digest)
 }
 
-// missedBy reports whether a partner still has to follow the present offer.
+// missedBy reports whether the named node is expected to catch up with the last confirmed config but hasn't done so
+// yet.
 func (s configSync) missedBy(name string) bool {
 	runs := s.partners[name].Digest
 	hasFollowed := runs == s.confirmed.Digest

@@ -1,6 +1,24 @@
-// Package pairsync connects directors that have the same pair key. They exchange stamped records, of which the newest
-// wins: the overrides of operators, and the configuration that was last confirmed for the pair. They also reload,
-// confirm and roll back together. The procedures wait for the network, so they run outside the director's loop.
+// Package pairsync keeps nodes that have the same pair key in sync. Such nodes are called "partners", and they send
+// each other requests over TLS; see [Link]. Everything here waits for the network, so it runs outside the director's
+// loop and uses [Node.Visit] to reach the director's state.
+//
+// # Exchanges
+//
+// Every few seconds, and whenever something changes, [Syncer.Run] performs an "exchange" with each partner: both sides
+// send their records and merge what they receive. The records are the real server overrides, the maintenance requests,
+// and the config that was last confirmed for the pair. Each has a sequence number called its "stamp", and the highest
+// stamp wins. There's no leader, so either node can accept a command while the other is away (not running or not
+// heard).
+//
+// # Changing the config on all nodes
+//
+// A "pair change" is a config change made with haldir reload --pair. [Syncer.Reload] validates it on every node and
+// then applies it on one node after another. Each node rolls back on its own timer unless [Syncer.Confirm] reaches it
+// first. The nodes then "offer" the confirmed config in their exchanges, so that a partner that was away can "follow",
+// which means applying it on its return. The type configSync decides when that's safe, and package reload does the work
+// on each node.
+//
+// docs/reference/pair.md describes the rules, and docs/decisions/pair-key.md explains the design.
 package pairsync
 
 import (
@@ -21,67 +39,71 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
-// Node is what the procedures need of the director.
+// Node is the interface through which a Syncer reads and changes the director's state.
 type Node interface {
-	// Visit runs a function on the director's loop, and returns its error. The function must neither block nor keep
-	// its arguments.
+	// Visit runs f on the director's loop and returns its error. f must not block, and must not keep its arguments
+	// after it returns.
 	Visit(ctx context.Context, f func(nodeview.View, *override.Store) error) error
-	// RereadAdvertKeys makes the speaker use a changed key file.
+	// RereadAdvertKeys rereads the keys that sign VRRP adverts, so that the speaker picks up a changed key file.
 	RereadAdvertKeys(ctx context.Context)
-	// ReadMembers returns the place of real servers in the pools and the kernel of this node.
+	// ReadMembers returns the state of the requested real servers in this node's pools and IPVS table.
 	ReadMembers(ctx context.Context, request api.MembersRequest) ([]api.Member, error)
 }
 
-// Shared is one kind of records in the exchange.
+// Shared is one kind of data that nodes with the same pair key keep in sync, such as real server overrides.
 type Shared interface {
-	// Export adds the records of this node to a message. The argument theirs is the request that the message answers.
-	// If the message is itself a request, theirs has only the name of the node.
+	// Export adds this node's records to the outgoing message to. If that message is a response, theirs is the request
+	// that it answers. If it's a request, theirs only holds the other node's name.
 	Export(ctx context.Context, to *api.Exchange, theirs api.Exchange) error
-	// Merge adopts the newer records of another node. The argument answered is true if that node has answered a
-	// request of this one.
+	// Merge adopts any records from the other node that are newer than this node's. answered is true if theirs is a
+	// response to this node's request, and false if it's a request.
 	Merge(ctx context.Context, theirs api.Exchange, answered bool) error
 }
 
 // Options configures a Syncer.
 type Options struct {
-	// Connect is nil if there are no other directors. Keys reads the pair keys.
+	// Connect creates the link to the other nodes, and is nil if there are none. Keys reads the pair keys.
 	Connect Connector
 	Keys    func() ([]secret.Key, error)
 
 	Reloader *reload.Reloader
-	// Maintenance switches the maintenance of this node on or off.
+	// Maintenance turns this node's maintenance mode on or off.
 	Maintenance func(context.Context, api.MaintenanceRequest) (api.MaintenanceResult, error)
-	// Shared lists further records to exchange.
+	// Shared lists data to keep in sync in addition to the overrides and the config, which are always included.
 	Shared      []Shared
 	StateFolder *statefile.Folder
 }
 
-// Syncer is this node's side of the connections to its partners. It is safe for concurrent use.
+// Syncer shares overrides, maintenance requests and config changes with the other nodes that have the same pair key. It
+// also serves their requests, by implementing api.Partner. It's safe for concurrent use.
 type Syncer struct {
 	Options
 	node    Node
 	env     nodeview.Env
 	configs *configs
-	link    Link // nil if there are no other directors
+	link    Link // nil if there are no other nodes
 
-	wake      chan struct{} // starts an exchange
+	wake chan struct{} // makes Run start the next exchange early
+	// exchanges runs exchangeOnce for any number of callers, one run at a time.
 	exchanges syncx.Rounds[[]api.Partnership]
 
 	last   atomic.Pointer[outcome] // the outcome of the last exchange; never nil
-	drains sync.Map                // the drains of each partner as desired.Overrides, by node
+	drains sync.Map                // each partner's real server drains, as desired.Overrides by node name
 }
 
-// outcome is the result of an exchange with all other directors. It is replaced, never changed.
+// outcome is the result of one round of syncing with all other nodes. Once it's stored in Syncer.last, it's never
+// modified.
 type outcome struct {
 	results []api.Partnership
-	reached []peermsg.Peer    // the directors that answered
+	reached []peermsg.Peer    // the nodes that answered
 	shown   []api.Partnership // the results that the status shows; see setShown
-	// unreached maps each node that gives no answer at all to the start of the first exchange that failed in that way.
+	// unreached holds the nodes that gave no response at all, each with the start time of the first round in which it
+	// failed that way.
 	unreached map[string]time.Time
-	keyErr    error // why the keys are not used
+	keyErr    error // why the pair keys can't be used
 }
 
-// New returns a Syncer that does nothing until Run. It reads the state directory.
+// New returns a Syncer, loading its saved state from the state directory. Call Run to start syncing.
 func New(n Node, o Options, env nodeview.Env) *Syncer {
 	p := &Syncer{Options: o, node: n, env: env, wake: make(chan struct{}, 1)}
 	if o.Connect != nil {
@@ -95,13 +117,14 @@ func New(n Node, o Options, env nodeview.Env) *Syncer {
 	return p
 }
 
-// Wake starts an exchange soon.
+// Wake makes Run sync with the other nodes as soon as possible. It doesn't block.
 func (p *Syncer) Wake() { syncx.Wake(p.wake) }
 
 // Keyed reports whether this node has a pair key.
 func (p *Syncer) Keyed() bool { return p.link != nil && p.link.Keyed() }
 
-// whyNoKey returns why this node uses no pair key, or the given text if it just has none.
+// whyNoKey returns the error that keeps this node from using its pair key. If there was no error, it returns the text
+// none.
 func (p *Syncer) whyNoKey(none string) string {
 	if err := p.last.Load().keyErr; err != nil {
 		return err.Error()
@@ -109,15 +132,16 @@ func (p *Syncer) whyNoKey(none string) string {
 	return none
 }
 
-// Report is what the status shows of the partners.
+// Report is what haldir status shows about the other nodes that share the pair key.
 type Report struct {
-	Partners   []api.Partnership // of the last exchange
+	Partners []api.Partnership // the result of the last sync with each node
+	// KeyProblem is why this node can't use its pair key, or empty.
 	KeyProblem string
-	Different  map[string][]string // how the configurations of the partners differ, by node
-	OtherWaits bool                // a change waits to be confirmed on a partner
+	Different  map[string][]string // how each node's config differs from this node's, by node name
+	OtherWaits bool                // a config change is waiting to be confirmed on another node
 }
 
-// Report returns the present state.
+// Report returns the current state of syncing with the other nodes, for haldir status.
 func (p *Syncer) Report() Report {
 	r := Report{
 		Partners:   p.last.Load().shown,
@@ -136,7 +160,7 @@ func (p *Syncer) Report() Report {
 // name returns the name of this node.
 func (p *Syncer) name() string { return p.Reloader.State().Config.Node }
 
-// operatorName returns the text that tells the other directors which operator made a request, and on which node.
+// operatorName returns "USER on NODE" for the caller in ctx, which tells the other nodes who made a request and where.
 func (p *Syncer) operatorName(ctx context.Context) string {
 	return api.CallerOf(ctx).String() + " on " + p.name()
 }

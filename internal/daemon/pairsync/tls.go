@@ -18,30 +18,31 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
-// OverTLS returns the Connector of links that prove the key with TLS, on a connection for each request.
+// OverTLS returns a Connector for links on which both nodes use TLS to prove that they have the pair key. Each request
+// uses a new connection.
 func OverTLS(streams peermsg.Streams) Connector {
 	return func(server api.Partner, env nodeview.Env) Link {
 		return &tlsLink{streams: streams, server: server, env: env, close: func() {}}
 	}
 }
 
-// tlsLink implements Link.
+// tlsLink implements Link with TLS, using certificates derived from the pair keys.
 type tlsLink struct {
 	streams peermsg.Streams
 	server  api.Partner
 	env     nodeview.Env
 
 	keys    []secret.Key               // the keys from which tls was made
-	close   func()                     // closes the port for other directors
+	close   func()                     // stops listening for other nodes
 	tls     atomic.Pointer[tls.Config] // nil while there is no key
-	serving atomic.Bool                // other directors can connect
+	serving atomic.Bool                // true while listening for other nodes
 }
 
 func (l *tlsLink) Close() { l.close() }
 
 func (l *tlsLink) Keyed() bool { return l.tls.Load() != nil }
 
-// tlsConfig returns the TLS configuration with the present keys.
+// tlsConfig returns the TLS settings for the current pair keys, or an error if this node has no key.
 func (l *tlsLink) tlsConfig() (*tls.Config, error) {
 	if config := l.tls.Load(); config != nil {
 		return config, nil
@@ -86,7 +87,7 @@ func (l *tlsLink) UseKeys(keys []secret.Key) error {
 	return nil
 }
 
-// keyedListener accepts connections that last only as long as the keys with which they were opened.
+// keyedListener wraps a listener so that its connections stop working when the pair keys change.
 type keyedListener struct {
 	net.Listener
 	current *atomic.Pointer[tls.Config]
@@ -100,7 +101,7 @@ func (l keyedListener) Accept() (net.Conn, error) {
 	return keyedConn{Conn: conn, current: l.current, opened: l.current.Load()}, nil
 }
 
-// keyedConn is a connection whose reads fail once the keys have changed.
+// keyedConn is a connection whose reads fail once the pair keys have changed.
 type keyedConn struct {
 	net.Conn
 	current *atomic.Pointer[tls.Config]
@@ -115,10 +116,11 @@ func (c keyedConn) Read(data []byte) (int, error) {
 	return n, err
 }
 
-// reason returns why a request to another director failed, without the name of the request.
+// reason turns the error from a request to another node into a message for the operator. It leaves out the request's
+// name, and suggests a fix for the usual causes.
 func reason(err error) string {
 	remote, ok := errors.AsType[*net.OpError](err)
-	if ok && remote.Op == "remote error" { // it refuses our certificate
+	if ok && remote.Op == "remote error" { // the other node rejected our certificate
 		err = secret.ErrOtherKey
 		noKey := tls.AlertError(peermsg.AlertNoKey)
 		if remote.Err.Error() == noKey.Error() {
@@ -135,8 +137,8 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// isUnreachable reports whether a request has failed without an answer of the other node, as it does while a link is
-// down.
+// isUnreachable reports whether a request failed without any response from the other node, as happens while a network
+// link is down.
 func isUnreachable(err error) bool {
 	causes := []error{
 		context.DeadlineExceeded, os.ErrDeadlineExceeded,
