@@ -6,15 +6,15 @@ import (
 	"github.com/haldir-lb/haldir/internal/supervisor"
 )
 
-// advertNumbers holds the sequence numbers of signed adverts. The speaker keeps them in the run directory, and the
-// director saves a copy every minute, because a reboot empties that directory.
+// advertNumbers preserves the sequence numbers of signed adverts across reboots. The speaker keeps them in a file in
+// the run directory, which a reboot empties, so the director saves a copy in the health cache every minute.
 type advertNumbers struct {
-	saved map[uint64]uint64  // the copy that this director found at its start
-	file  supervisor.Numbers // nil if adverts are not signed
+	saved map[uint64]uint64  // the copy that this director loaded at startup
+	file  supervisor.Numbers // the file shared with the speaker; nil if adverts aren't signed
 }
 
-// open prepares the speaker's file with the saved numbers, and returns its path. The path is empty if adverts are not
-// signed.
+// open returns the path of the file in which the speaker keeps its sequence numbers, after restoring the saved numbers
+// into it on first use. If signed is false, it does nothing and returns "".
 func (n *advertNumbers) open(runDir string, signed bool) string {
 	if !signed {
 		return ""
@@ -27,7 +27,7 @@ func (n *advertNumbers) open(runDir string, signed bool) string {
 	return path
 }
 
-// all returns the numbers to save.
+// all returns the current sequence numbers, or the ones loaded at startup if the speaker's file isn't open.
 func (n *advertNumbers) all() map[uint64]uint64 {
 	if n.file == nil {
 		return n.saved

@@ -16,10 +16,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// checkerTimeout is how long a request waits for an answer of the checker.
+// checkerTimeout is how long an API request waits for the checker to answer.
 const checkerTimeout = 2 * time.Second
 
-// Checks implements api.Backend. It gets the verdicts from the director, and the recent results from the checker.
+// Checks implements api.Backend. It reports on the health checks of one real server, given as an address with an
+// optional port. The current verdicts come from the loop, and the recent results from the checker process.
 func (b backend) Checks(ctx context.Context, real string) (api.ChecksReport, error) {
 	d := b.d
 	wanted, err := parseReal(real)
@@ -69,6 +70,7 @@ func (b backend) Checks(ctx context.Context, real string) (api.ChecksReport, err
 	return report, nil
 }
 
+// checkRecord converts an entry in a health check's history to its API form.
 func checkRecord(r healthcheck.Record) api.CheckRecord {
 	outcome := "could not be made"
 	switch {
@@ -91,7 +93,7 @@ func checkRecord(r healthcheck.Record) api.CheckRecord {
 	}
 }
 
-// parseReal reads an address, or an address with a port.
+// parseReal parses a real server's address with an optional port. The port is 0 if text has none.
 func parseReal(text string) (netip.AddrPort, error) {
 	if at, err := netip.ParseAddrPort(text); err == nil {
 		return at, nil

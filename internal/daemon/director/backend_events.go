@@ -11,16 +11,17 @@ import (
 )
 
 const (
-	// recallTimeout is how long a request waits until the journal has read its earlier events.
+	// recallTimeout is how long a request waits for the journal to load its earlier events from disk.
 	recallTimeout = 2 * time.Second
-	// othersTimeout is how long to wait for the events of other directors. Each one sends a message
-	// every second, and some may be lost.
+	// othersTimeout is how long a request waits for the other nodes' events. It allows for lost messages, given that
+	// each node sends one per second.
 	othersTimeout = 3 * time.Second
-	// othersInterval is how often to check whether these events have arrived.
+	// othersInterval is how often a request checks whether the other nodes' events have arrived.
 	othersInterval = 50 * time.Millisecond
 )
 
-// Events implements api.Backend.
+// Events implements api.Backend. It returns events from the journal, waiting up to request.Wait if there aren't any
+// yet.
 func (b backend) Events(ctx context.Context, request api.EventsRequest) (api.EventsResult, error) {
 	d := b.d
 	select {
@@ -52,7 +53,8 @@ func (b backend) Events(ctx context.Context, request api.EventsRequest) (api.Eve
 	}
 }
 
-// eventsOfOthers asks the other directors for their events since the given time.
+// eventsOfOthers asks the other nodes for their events since the given time, and returns what arrives within
+// othersTimeout.
 func (b backend) eventsOfOthers(ctx context.Context, since time.Time) (all []api.OtherEvents) {
 	d := b.d
 	asked := time.Now()
@@ -64,11 +66,12 @@ func (b backend) eventsOfOthers(ctx context.Context, since time.Time) (all []api
 		complete := false
 		err := d.do(ctx, func() {
 			now := time.Now()
-			d.peerTable.WantEvents(since, now) // again, because another request may have ended
+			// Ask again each time, because a concurrent request withdraws the question when it finishes.
+			d.peerTable.WantEvents(since, now)
 			all, complete = peertable.EventsOfOthers(d.view(now), asked)
 		})
 		if err != nil {
-			return all // the events that have arrived in time
+			return all // whatever arrived in time
 		}
 		if complete {
 			return all
@@ -79,7 +82,7 @@ func (b backend) eventsOfOthers(ctx context.Context, since time.Time) (all []api
 	}
 }
 
-// NoteDrill implements api.Backend.
+// NoteDrill implements api.Backend. It adds an event about a drill to the journal.
 func (b backend) NoteDrill(ctx context.Context, note api.DrillNote) (api.DrillNote, error) {
 	if note.Fault == "" || note.What == "" {
 		return note, api.Invalid("a drill note needs fault and what")

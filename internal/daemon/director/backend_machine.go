@@ -12,12 +12,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
-// maxMachineOrders limits the overrides of one order. The loop applies them in one turn, and the other director must
-// learn of each revocation.
+// maxMachineOrders is the most real servers that one Machine request may override. There's a limit because the loop
+// applies them all in one turn, and the other node has to learn of each revocation.
 const maxMachineOrders = 500
 
-// Machine implements api.Backend. The checks of the master decide about the quorum or, if that node cannot be asked,
-// those of this node.
+// Machine implements api.Backend. It drains, undrains, disables or enables a host in every service that uses it as a
+// real server. Unless forced, it refuses to leave a service without its quorum. The quorum is judged by the master's
+// health checks, or by this node's if the master can't be asked.
 func (b backend) Machine(ctx context.Context, order api.MachineOrder) (api.Machine, error) {
 	takesOut := api.TakesOut(order.Action)
 	if returns := api.TakesOut(api.RevokedBy(order.Action)); !takesOut && !returns {
@@ -28,7 +29,8 @@ func (b backend) Machine(ctx context.Context, order api.MachineOrder) (api.Machi
 	defer b.d.drains.ordering.Unlock()
 	found, err := b.Members(ctx, api.MembersRequest{Addresses: order.Addresses, Here: true})
 	servedElsewhere := slices.ContainsFunc(found.Members, func(m api.Member) bool { return !m.Master })
-	if servedElsewhere && takesOut { // the master does not wait for its backup here
+	// Only ask the other node if it's master of one of these services, so that a master never waits for its backup.
+	if servedElsewhere && takesOut {
 		found, err = b.Members(ctx, api.MembersRequest{Addresses: order.Addresses, Here: order.Here})
 	}
 	if err != nil {
@@ -36,7 +38,7 @@ func (b backend) Machine(ctx context.Context, order api.MachineOrder) (api.Machi
 	}
 
 	var orders []api.Order
-	var needing []string // the services that need the machine
+	var needing []string // the services that would lose their quorum
 	for _, m := range found.Members {
 		if next := order.For(m.Service, m.Real); !slices.Contains(orders, next) {
 			orders = append(orders, next)
@@ -65,12 +67,13 @@ func (b backend) Machine(ctx context.Context, order api.MachineOrder) (api.Machi
 	return api.Machine{Servers: servers}, nil
 }
 
-// Members implements api.Backend.
+// Members implements api.Backend. It returns the state of the selected real servers in their pools, asking the node
+// that's master of each service unless request.Here is set.
 func (b backend) Members(ctx context.Context, request api.MembersRequest) (api.Members, error) {
 	return b.d.pairSync.MembersAtMasters(ctx, request)
 }
 
-// members returns the place of real servers in the pools of this node.
+// members returns the state of the selected real servers in this node's pools. It must run on the loop.
 func (d *Director) members(request api.MembersRequest) ([]desired.Member, error) {
 	selected, err := desired.Select(d.index.Config, request)
 	if err != nil {

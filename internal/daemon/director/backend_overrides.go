@@ -19,19 +19,21 @@ import (
 )
 
 const (
-	// orderTimeout is how long an order waits for the kernel.
+	// orderTimeout is how long a request waits for a changed override to reach the kernel.
 	orderTimeout = 20 * time.Second
-	// saveTimeout is how long an operator waits until an order is saved.
+	// saveTimeout is how long a request waits for a changed override to be saved to disk.
 	saveTimeout = 5 * time.Second
 )
 
-// Order implements api.Backend.
+// Order implements api.Backend. It sets or revokes an override (a drain, disable or weight) for one real server, and
+// returns the server's state once the kernel has the change. Disabling also works on a server that a reload has removed
+// and that's still draining.
 func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error) {
 	d := b.d
 	order.Reason = safetext.Line(order.Reason, api.MaxReason)
 	var by string
 	var needed bool
-	var cut []desired.RemovedDest // the removed servers whose drain this order ends
+	var cut []desired.RemovedDest // the removed servers whose drain this order cuts short
 	caller := api.CallerOf(ctx)
 	err := d.do(ctx, func() {
 		by = d.operator(caller)
@@ -59,7 +61,8 @@ func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error)
 	return servers[0], nil
 }
 
-// operator returns the author of an override.
+// operator returns the name to record as an override's author. With a pair key, overrides are shared between nodes, so
+// the name includes this node's.
 func (d *Director) operator(caller api.Caller) string {
 	if d.pairSync.Keyed() {
 		return caller.String() + " on " + d.index.Config.Node
@@ -67,8 +70,9 @@ func (d *Director) operator(caller api.Caller) string {
 	return caller.String()
 }
 
-// obey follows orders that differ only in their servers, and returns the states of these. It applies the orders before
-// it saves them, so that a disk that does not answer cannot keep a server in the pool.
+// obey sets or revokes overrides, shares them with the other nodes unless the orders say Here, and returns each real
+// server's resulting state. There must be at least one order, and they may differ only in their service and server.
+// They're applied before they're saved, so that a hung disk can't keep a server in the pool.
 func (b backend) obey(ctx context.Context, orders []api.Order) ([]api.Server, error) {
 	d := b.d
 	caller := api.CallerOf(ctx)
@@ -111,7 +115,8 @@ func (b backend) obey(ctx context.Context, orders []api.Order) ([]api.Server, er
 	return servers, nil
 }
 
-// awaitCut waits until the IPVS entries of a removed server that an operator has disabled are deleted.
+// awaitCut finishes an order that disabled a real server which a reload had already removed. It waits for the IPVS
+// entries in cut to be deleted, and returns the server's state. by is the order's author.
 func (b backend) awaitCut(
 	ctx context.Context, order api.Order, by string, cut []desired.RemovedDest,
 ) (api.Server, error) {
@@ -143,7 +148,7 @@ func (b backend) awaitCut(
 	return out, nil
 }
 
-// awaitOverrides waits until the disk and the kernel have the present overrides.
+// awaitOverrides waits until the current overrides have been saved to disk and applied to the kernel.
 func (b backend) awaitOverrides(ctx context.Context) error {
 	saving, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
@@ -161,7 +166,8 @@ func (b backend) awaitOverrides(ctx context.Context) error {
 	return nil
 }
 
-// Server implements api.Backend.
+// Server implements api.Backend. It returns a real server's overrides, along with its weight and connection counts from
+// the kernel.
 func (b backend) Server(ctx context.Context, serviceName, realName string) (api.Server, error) {
 	d := b.d
 	var service config.Service
@@ -212,7 +218,8 @@ func (b backend) Server(ctx context.Context, serviceName, realName string) (api.
 	return out, nil
 }
 
-// Zero implements api.Backend. Services of other programs keep their counters.
+// Zero implements api.Backend. It resets the IPVS counters of one configured service, or of all of them. IPVS services
+// that don't belong to haldir keep their counters.
 func (b backend) Zero(ctx context.Context, request api.ZeroRequest) (api.ZeroResult, error) {
 	d := b.d
 	by := api.CallerOf(ctx)

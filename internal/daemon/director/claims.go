@@ -15,16 +15,18 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
-// claimListener receives the ARP packets in which other stations claim our addresses.
+// claimListener listens for claims: ARP and neighbor discovery packets in which another host says that it has one of
+// our VIPs.
 type claimListener struct {
 	host      apply.Host
 	env       nodeview.Env
-	received  chan arp.Claim                      // the claims that the loop has not handled yet
-	listening map[string]bool                     // the interfaces on which it listens
-	vips      atomic.Pointer[map[netip.Addr]bool] // the addresses whose claims matter
+	received  chan arp.Claim                      // claims that the loop hasn't handled yet
+	listening map[string]bool                     // the interfaces that already have a listener
+	vips      atomic.Pointer[map[netip.Addr]bool] // the configured VIPs; other addresses are ignored
 }
 
-// configure starts to listen on each interface of the configuration, unless it already listens there.
+// configure updates the set of VIPs to watch, and starts listening on any of the virtual routers' interfaces that don't
+// have a listener yet. Listeners run until the director exits.
 func (l *claimListener) configure(c *config.Config) {
 	vips := make(map[netip.Addr]bool)
 	for _, address := range c.VIPs() {
@@ -41,12 +43,13 @@ func (l *claimListener) configure(c *config.Config) {
 	}
 }
 
+// listen queues the claims heard on one interface for the loop until ctx is canceled, retrying after errors.
 func (l *claimListener) listen(ctx context.Context, ifname string) {
 	held := func(a netip.Addr) bool {
 		vips := *l.vips.Load()
 		return vips[a]
 	}
-	// If the queue is full, the claim is dropped. That does no harm, because a station repeats its announcement.
+	// If the queue is full, the claim is dropped. That's harmless, because hosts repeat their announcements.
 	sink := func(c arp.Claim) { syncx.Offer(l.received, c) }
 	log := l.env.Log.With("interface", ifname)
 	retry.Forever(ctx, log, "listening for address conflicts", func(ctx context.Context) error {

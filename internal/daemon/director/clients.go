@@ -10,15 +10,16 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor"
 )
 
-// clients holds what the kernel shows about the clients of this node.
+// clients holds the evidence from the kernel on whether this node's clients are being served.
 type clients struct {
-	report clientwatch.Report
-	ports  map[string]doctor.Ports // by block name; replaced as a whole
-	// findings caches the conclusions from the report, because each turn of the loop may need them. The method derive
-	// renews them, at least once per tick.
+	report clientwatch.Report      // the latest reading from watchClients
+	ports  map[string]doctor.Ports // the state of the ports that clients use, by block name; replaced, never modified
+	// findings caches the conclusions drawn from report, by block name, because any turn of the loop may need them.
+	// derive refreshes them at least once a second.
 	findings map[string]clientwatch.Finding
 }
 
+// inputs gathers what package clientwatch needs to judge whether clients are being served.
 func (c *clients) inputs(v nodeview.View, h *health) clientwatch.Inputs {
 	return clientwatch.Inputs{
 		Now:    v.Now,
@@ -32,7 +33,7 @@ func (c *clients) inputs(v nodeview.View, h *health) clientwatch.Inputs {
 	}
 }
 
-// derive renews the findings, and returns them.
+// derive refreshes and returns the findings on whether each block's clients are being served.
 func (c *clients) derive(v nodeview.View, h *health) map[string]clientwatch.Finding {
 	if h.probes != nil {
 		c.findings = c.inputs(v, h).Findings()
@@ -40,7 +41,8 @@ func (c *clients) derive(v nodeview.View, h *health) map[string]clientwatch.Find
 	return c.findings
 }
 
-// watchClients reads the kernel for the loop until ctx ends.
+// watchClients regularly reads the kernel for signs that clients are or aren't being served, and passes each report to
+// the loop, until ctx is canceled.
 func watchClients(ctx context.Context, d *Director) {
 	work := func(ctx context.Context) (c *config.Config, listeners []clientwatch.Listener, err error) {
 		err = d.do(ctx, func() {

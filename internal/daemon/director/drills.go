@@ -12,12 +12,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
-// drillsTimeout is how long a status waits for the history. It counts from the start of the read, so that a disk that
-// hangs delays only the first requests.
+// drillsTimeout is how long a status request waits for the drill history. It's measured from the start of the read, not
+// of the request, so a hung disk only delays the first few requests.
 const drillsTimeout = 500 * time.Millisecond
 
-// drills reads the history of drills, which other processes write. It is safe for concurrent use. A disk that hangs
-// blocks one goroutine.
+// drills reads the drill history, which other processes write, for the status. It's safe for concurrent use. Requests
+// share one read at a time, so a hung disk only ties up one goroutine.
 type drills struct {
 	stateDir, runDir string
 	load             func(stateDir string) (history.History, error)
@@ -27,7 +27,7 @@ type drills struct {
 
 func newDrills(stateDir, runDir string) *drills {
 	d := &drills{stateDir: stateDir, runDir: runDir, load: history.LoadWithoutTimeout}
-	d.readings.Start = func(work func()) { go work() } // the end of the process must not wait for it
+	d.readings.Start = func(work func()) { go work() } // exiting mustn't wait for a hung read
 	d.readings.Run = func() (result status.Result[history.History]) {
 		d.busy.Do(func() { result = status.ResultOf(d.load(stateDir)) })
 		return result
@@ -35,6 +35,7 @@ func newDrills(stateDir, runDir string) *drills {
 	return d
 }
 
+// read returns the drill history, or an error wrapping statefile.ErrStuck if the disk doesn't answer in time.
 func (d *drills) read(ctx context.Context) (history.History, error) {
 	timeLeft := drillsTimeout - d.busy.For()
 	result, err := d.readings.Wait(ctx, timeLeft)
@@ -44,7 +45,7 @@ func (d *drills) read(ctx context.Context) (history.History, error) {
 	return result.Value, result.Err
 }
 
-// addTo adds the drills of this node to a status.
+// addTo adds this node's drills to s, and lists an abandoned or failed drill as a problem.
 func (d *drills) addTo(ctx context.Context, s *api.Status) {
 	h, err := d.read(ctx)
 	if err == nil {

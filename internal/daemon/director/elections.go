@@ -11,7 +11,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// decideElections asks the policy about each virtual router.
+// decideElections decides how each virtual router takes part in the VRRP election: with which priority, and whether it
+// may preempt. The rules are in package policy, and syncSpeaker sends the result to the speaker.
 func (d *Director) decideElections(v nodeview.View) {
 	facts := func() eligibility.Facts {
 		inputs := d.eligibilityInputs(v)
@@ -20,14 +21,18 @@ func (d *Director) decideElections(v nodeview.View) {
 	d.elections.Advance(v, d.resources.Set, facts)
 }
 
-// watchTrackers shows the policy the latest checks of the trackers.
+// watchTrackers passes the trackers' latest check results to the election policy. If that changes which trackers count
+// as slow or as having no result, it marks the priorities stale.
 func (d *Director) watchTrackers(now time.Time) {
 	if changed := d.elections.WatchTrackers(d.view(now), d.health.verdicts); changed {
 		d.tracking.stale = true
 	}
 }
 
-// startAutomaticHandovers hands over the routers that this master gives up by itself, unless another procedure runs.
+// startAutomaticHandovers starts a background handover of the routers that this master should give up without an
+// operator asking. That happens if a tracker has no result here while another node's trackers pass, if the router's
+// units or cloud address keep failing and another node can take over, or if a better node is waiting for the units to
+// stop. It does nothing while a handover or a similar procedure is running.
 func (d *Director) startAutomaticHandovers(v nodeview.View) {
 	if d.handover.Busy() {
 		return

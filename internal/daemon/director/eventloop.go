@@ -11,18 +11,18 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/problems"
 )
 
-// batchLimit is how many waiting values handleBatch handles at most, so that a flood does not block the loop.
+// batchLimit is the most queued values that handleBatch takes in one turn, so that a flood can't block the loop.
 const batchLimit = 1024
 
-// eventLoop is how other goroutines reach the director's state. Only the fields changed and nextTick belong to the
-// loop; the rest is safe for concurrent use.
+// eventLoop lets other goroutines run functions on the loop, the one goroutine that may touch the director's state. The
+// fields changed and nextTick belong to the loop, and the rest are safe for concurrent use.
 type eventLoop struct {
 	env        nodeview.Env
-	end        context.CancelFunc // ends env.Background
-	goroutines sync.WaitGroup     // the goroutines of env.Go
-	commands   chan command
-	changed    chan struct{} // closed and replaced by wakeWaiters; see nodeview.View.Changed
-	nextTick   time.Time     // when the periodic steps of reconcile are due; zero until the loop runs
+	end        context.CancelFunc // cancels env.Background, which stops the background goroutines
+	goroutines sync.WaitGroup     // the background goroutines, which Run waits for
+	commands   chan command       // unbuffered; the loop takes one command per turn
+	changed    chan struct{}      // closed and replaced by wakeWaiters; see nodeview.View.Changed
+	nextTick   time.Time          // when reconcile's once-a-second steps are next due; zero until the loop runs
 }
 
 // command is a function to run on the loop.
@@ -38,8 +38,9 @@ func (l *eventLoop) init(record func(journal.Event), log *slog.Logger) {
 	l.changed = make(chan struct{})
 }
 
-// do runs a function on the loop, and waits until the outputs have followed. After the end of the loop it returns the
-// error of ctx.
+// do runs f on the loop, and returns once the following reconcile has passed its effects on to the outputs. If ctx is
+// canceled before the loop accepts f, do returns ctx's error and f never runs. After the loop has exited, that's the
+// only way for do to return. Calling do from the loop deadlocks.
 func (l *eventLoop) do(ctx context.Context, f func()) error {
 	c := command{run: f, done: make(chan struct{})}
 	select {
@@ -51,7 +52,7 @@ func (l *eventLoop) do(ctx context.Context, f func()) error {
 	}
 }
 
-// doErr is do for a function that can fail.
+// doErr runs f on the loop, like do, and returns f's error, or ctx's if f never ran.
 func (l *eventLoop) doErr(ctx context.Context, f func() error) (err error) {
 	run := func() { err = f() }
 	if ctxErr := l.do(ctx, run); ctxErr != nil {
@@ -60,18 +61,18 @@ func (l *eventLoop) doErr(ctx context.Context, f func() error) (err error) {
 	return err
 }
 
-// doUnlessEnded is do for a function that must run even if its request was canceled. It does nothing once the director
-// has ended.
+// doUnlessEnded runs f on the loop, like do, but can't be canceled by a request, which suits cleanup. It only gives up
+// when the director exits.
 func (l *eventLoop) doUnlessEnded(f func()) { _ = l.do(l.env.Background, f) }
 
-// wakeWaiters wakes the goroutines that wait for a change.
+// wakeWaiters wakes every goroutine that's waiting on nodeview.View.Changed for the director's state to change.
 func (l *eventLoop) wakeWaiters() {
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
 
-// forward starts a goroutine that reads a channel. It runs the function handle on the loop for each value, and the
-// function closed once the channel is closed. Either function may be nil if it is never needed.
+// forward starts a goroutine that calls handle on the loop for each value received on from, and calls closed on the
+// loop when the channel is closed. Either function may be nil if it will never be needed.
 func forward[T any](l *eventLoop, from <-chan T, handle func(T), closed func()) {
 	ctx := l.env.Background
 	l.goroutines.Go(func() {
@@ -90,14 +91,15 @@ func forward[T any](l *eventLoop, from <-chan T, handle func(T), closed func()) 
 	})
 }
 
-// handleBatch handles a value and those queued behind it, so that one turn of the loop is enough for all of them.
+// handleBatch calls handle for first and for up to batchLimit values that are already queued in waiting, so that they
+// all share one reconcile. It never blocks.
 func handleBatch[T any](first T, waiting <-chan T, handle func(T)) {
 	handle(first)
 	for range batchLimit {
 		select {
 		case next, ok := <-waiting:
 			if !ok {
-				return // forward finds the channel closed as well
+				return // forward will notice that the channel is closed
 			}
 			handle(next)
 		default:

@@ -19,16 +19,17 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// health owns the targets and verdicts of all health checks. Its maps are keyed by target ID.
+// health holds the results of all health checks, for both real servers and trackers. A target is one check of one
+// server, and the maps are keyed by target ID.
 type health struct {
-	probes   *desired.Probes // nil before the first desired state
-	verdicts map[string]healthcheck.Verdict
-	upSince  map[string]time.Time // when this director saw the target come up
-	numbers  map[string]int       // the last number that a check has read
-	changes  uint64               // the number of changed verdicts so far
+	probes   *desired.Probes                // the targets to check; nil until the first deriveState
+	verdicts map[string]healthcheck.Verdict // each target's state, after rise and fall are applied
+	upSince  map[string]time.Time           // when this director saw the target come up
+	numbers  map[string]int                 // the last value from each check that reads a number
+	changes  uint64                         // counts verdict changes, to tell when the cache is outdated
 
-	// These are the inputs from which probes was derived: the configuration, and the numbers of removed routers and
-	// removed servers. The method configure derives probes again only if one of them differs.
+	// The inputs that probes was derived from: the config, and the number of removed routers and removed real servers.
+	// configure only derives probes again if one of them changes.
 	index                          *nodeview.Index
 	removedRouters, removedServers int
 }
@@ -41,8 +42,9 @@ func newHealth() health {
 	}
 }
 
-// configure derives the targets from the effective configuration and the removed servers if these have changed, and
-// forgets all other targets.
+// configure rebuilds the list of health check targets if the config has changed, or the number of routers or real
+// servers that were removed but are still in use. It forgets the results of targets that are gone. effective is the
+// result of roles.effective.
 func (h *health) configure(
 	effective *config.Config, index *nodeview.Index, removedRouters int, removedServers []desired.RemovedDest,
 ) {
@@ -72,8 +74,8 @@ func (h *health) configure(
 	maps.DeleteFunc(h.upSince, func(id string, _ time.Time) bool { return !h.probes.Has(id) })
 }
 
-// adopt derives verdicts for the real servers that are in the kernel, and continues their slow starts. A director calls
-// it at its start.
+// adopt runs at startup, and infers the real servers' health from live, the IPVS table that's already in the kernel. It
+// also resumes any slow starts that were in progress.
 func (h *health) adopt(
 	c *config.Config, live ipvsctl.LiveTable, failed desired.FailedDests, overrides desired.Overrides, now time.Time,
 ) {
@@ -89,10 +91,10 @@ func (h *health) adopt(
 	h.upSince = in.ResumeSlowStarts(live)
 }
 
-// recordNumber stores the number that a check has read. It reports whether the number has changed.
+// recordNumber stores the value in v if it comes from a check that reads a number, and reports whether it has changed.
 func (h *health) recordNumber(v healthcheck.Verdict) bool {
 	if v.Reason != track.ReasonNumber {
-		return false // the check failed: the last number remains valid
+		return false // no number was read, so the last one still applies
 	}
 	n, err := strconv.Atoi(v.Detail)
 	if err != nil {
@@ -105,11 +107,11 @@ func (h *health) recordNumber(v healthcheck.Verdict) bool {
 	return true
 }
 
-// record records a verdict of the checker, and reports a change of its status. It returns whether the desired state
-// depends on the change.
+// record stores a verdict from the checker, and writes a change of status to the journal and the log. It reports
+// whether the desired state has to be derived again.
 func (h *health) record(v healthcheck.Verdict, env nodeview.Env, log *alertlog.Logger) bool {
 	if !h.probes.Has(v.ID) {
-		return false // sent before the configuration changed
+		return false // the checker sent it before the config changed
 	}
 	before := h.verdicts[v.ID]
 	newNumber := h.recordNumber(v)
@@ -127,7 +129,7 @@ func (h *health) record(v healthcheck.Verdict, env nodeview.Env, log *alertlog.L
 	h.changes++
 	from := cmp.Or(before.Status, healthcheck.Unknown)
 	to := cmp.Or(v.Status, healthcheck.Unknown)
-	// A check at the virtual address is worth an event only when it fails or recovers.
+	// A check through the VIP only deserves an event when it fails or recovers.
 	atVIP := h.probes.IsVIPProbe[v.ID]
 	failsOrRecovers := to == healthcheck.Down || from == healthcheck.Down
 	worthEvent := !atVIP || failsOrRecovers
@@ -146,15 +148,15 @@ func (h *health) record(v healthcheck.Verdict, env nodeview.Env, log *alertlog.L
 	return true
 }
 
-// checkerLink holds the targets that were sent to the checker, and the requests to it.
+// checkerLink remembers what has been sent to the checker process, and which requests it has yet to answer.
 type checkerLink struct {
 	requests requests[checker.History]
-	sent     *desired.Probes          // nil while the checker lacks its targets
-	timeouts map[string]time.Duration // the longer timeouts of patient trackers that were sent with them
-	hurried  map[string]time.Time     // until when a test at a virtual address runs often, by target
+	sent     *desired.Probes          // the targets last sent; nil forces syncChecker to send them again
+	timeouts map[string]time.Duration // the trackers' timeouts that were raised after a load spike, as last sent
+	hurried  map[string]time.Time     // until when each target runs at the faster rate; see hurryTest
 }
 
-// syncChecker sends the checker its targets with their last verdicts, unless it has them.
+// syncChecker sends the checker the targets to check, along with their last verdicts, unless it's already up to date.
 func (d *Director) syncChecker() {
 	probes := d.health.probes
 	timeouts := d.elections.Trackers.Timeouts
@@ -176,8 +178,8 @@ func (d *Director) syncChecker() {
 	send(d.Checker, d.Log, checker.KindTargets, "", targets)
 }
 
-// handleCheckerMessages handles a message of the checker and those that wait behind it. There
-// may be one for each real server.
+// handleCheckerMessages handles a message from the checker and any that are queued behind it. They're batched because
+// there may be one for every real server.
 func (d *Director) handleCheckerMessages(first supervisor.Message) {
 	handleBatch(first, d.Checker.Receive(), func(m supervisor.Message) {
 		err := d.handleCheckerMessage(m)
@@ -185,8 +187,8 @@ func (d *Director) handleCheckerMessages(first supervisor.Message) {
 	})
 }
 
-// handleCheckerMessage handles one message of the checker. If the checker dies, its last verdicts
-// remain valid until its successor has checked.
+// handleCheckerMessage handles one message from the checker. If the checker dies, its last verdicts stay in effect
+// until its replacement has run the checks.
 func (d *Director) handleCheckerMessage(m supervisor.Message) error {
 	record := func(v healthcheck.Verdict) {
 		if matters := d.health.record(v, d.env, d.alertLog); matters {
@@ -216,7 +218,7 @@ func (d *Director) handleCheckerMessage(m supervisor.Message) error {
 	return errUnknownKind
 }
 
-// badCertificates returns the targets of the trackers whose last check refused the server's certificate.
+// badCertificates returns the target IDs of the trackers whose last check rejected the server's TLS certificate.
 func (h *health) badCertificates() (targets []string) {
 	if h.probes == nil {
 		return nil

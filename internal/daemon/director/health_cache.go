@@ -10,28 +10,29 @@ import (
 )
 
 const (
-	// cacheInterval is the shortest time between two saves of changed verdicts. Unchanged verdicts are
-	// saved every cacheRefresh, because the age of the file is the age of the verdicts.
+	// cacheInterval is the minimum time between saves of the health cache while verdicts are changing. Unchanged
+	// verdicts are still saved every cacheRefresh, because the file's timestamp is taken as their age.
 	cacheInterval = 5 * time.Second
 	cacheRefresh  = time.Minute
-	// cacheShare limits the time spent on saving to 1/cacheShare of all time.
+	// cacheShare limits the time spent writing the health cache to about one part in cacheShare, by saving less often
+	// on a slow disk.
 	cacheShare = 50
 	// cacheMaxAge is the maximum age of saved verdicts that a starting node still uses.
 	cacheMaxAge = 10 * time.Minute
 )
 
-// healthCache is the file with the verdicts of the real servers, and with other values that the next start of the
-// node needs.
+// healthCache is the content of health.json: the last health check verdicts by target ID, and a few other values that
+// have to survive a reboot.
 type healthCache struct {
 	At     time.Time                      `json:"at"`
 	Health map[string]healthcheck.Verdict `json:"health"`
-	// Proven holds the trackers that have ever been up; see tracking.proven.
+	// Proven holds the trackers that have been up at least once on this node; see tracking.proven.
 	Proven map[string]bool `json:"proven,omitempty"`
 	// Adverts holds the sequence numbers of signed adverts; see supervisor.Numbers.
 	Adverts map[uint64]uint64 `json:"adverts,omitempty"`
 }
 
-// healthCache returns the present content of the file.
+// healthCache returns what should be saved in health.json now.
 func (d *Director) healthCache(now time.Time) healthCache {
 	return healthCache{
 		At:      now,
@@ -41,9 +42,9 @@ func (d *Director) healthCache(now time.Time) healthCache {
 	}
 }
 
-// restore takes the verdicts of the real servers from a cache that is at most cacheMaxAge old, unless the checker
-// has already sent newer ones. They are marked as Known until the first check. Verdicts of trackers are left out,
-// because after a reboot a server on this host may not be ready yet.
+// restore loads the real servers' verdicts from a cache that's at most cacheMaxAge old, except where the checker has
+// already sent a newer one. They're marked as Known until their first check. Trackers' verdicts are left out, because
+// after a reboot a server on this host may not be ready yet.
 func (h *health) restore(cache healthCache, now time.Time) {
 	if age := now.Sub(cache.At); age < 0 || age > cacheMaxAge {
 		return
@@ -64,11 +65,11 @@ func (h *health) restore(cache healthCache, now time.Time) {
 type cacheSchedule struct {
 	startedAt    time.Time // when the director started
 	savedAt      time.Time // when the cache was last saved; zero before the first save
-	savedChanges uint64    // how many changes there had been at savedAt
+	savedChanges uint64    // the change count that was passed to recordSave at savedAt
 }
 
-// due reports whether the cache has to be saved now. The other arguments are the number of changes so far, and the
-// duration and the error of the last write.
+// due reports whether it's time to save the health cache. changes is a running count of changes to its content, and
+// writeTook and writeErr describe the last write.
 func (s *cacheSchedule) due(now time.Time, changes uint64, writeTook time.Duration, writeErr error) bool {
 	pause := max(cacheInterval, cacheShare*writeTook)
 	pause = min(pause, cacheRefresh)
@@ -80,7 +81,7 @@ func (s *cacheSchedule) due(now time.Time, changes uint64, writeTook time.Durati
 	return outdated || now.Sub(s.savedAt) >= cacheRefresh
 }
 
-// recordSave records that the cache is being saved, after the given number of changes.
+// recordSave notes that the health cache is being saved now, with changes as its running count of changes.
 func (s *cacheSchedule) recordSave(now time.Time, changes uint64) {
 	s.savedAt = now
 	s.savedChanges = changes

@@ -15,16 +15,18 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
-// hooksTimeout is how long a stop waits for the last notifications.
+// hooksTimeout is how long a stopping node waits for its last notifications to be delivered.
 const hooksTimeout = 10 * time.Second
 
-// hooks passes the events of the watcher to the notifier.
+// hooks runs the operator's notify scripts and webhooks. The Watcher works out which changes to report, and the
+// notifier delivers them in the background.
 type hooks struct {
 	*notify.Watcher
 	notifier *notify.Notifier
 }
 
-// open creates the notifier, which loads the states that the previous director delivered.
+// open creates the watcher and the notifier. The notifier loads the states that the previous director delivered, so
+// that hooks don't run again for an unchanged role. record gets a journal event for each delivery.
 func (h *hooks) open(o Options, run *statefile.Folder, record func(journal.Event)) {
 	done := func(e notify.Event, r notify.Report) { record(deliveryEvent(e.Subject, r)) }
 	h.Watcher = notify.NewWatcher()
@@ -38,7 +40,7 @@ func (h *hooks) open(o Options, run *statefile.Folder, record func(journal.Event
 	run.SetAsideDamaged("hooks may run again for an unchanged role", h.notifier.Lost)
 }
 
-// deliveryEvent returns the event of a notification that was sent, or has failed.
+// deliveryEvent returns the journal event for a notification that was delivered or has failed.
 func deliveryEvent(s notify.Subject, r notify.Report) journal.Event {
 	e := journal.Event{
 		At:      r.At,
@@ -48,14 +50,16 @@ func deliveryEvent(s notify.Subject, r notify.Report) journal.Event {
 		Reason:  r.Problem,
 		Detail:  fmt.Sprintf("sent to %s in %v", strings.Join(r.To, ", "), r.Took.Round(time.Millisecond)),
 	}
-	if s.Topic == notify.Verdict { // a script that selects by the new state would count each verdict twice
+	// Move the verdict out of To, or a script that filters events by their new state would count each verdict twice.
+	if s.Topic == notify.Verdict {
 		e.Detail = fmt.Sprintf("%q %s", e.To, e.Detail)
 		e.To = ""
 	}
 	return e
 }
 
-// syncHooks queues the events for the hooks. The argument derived is true if the desired state is new.
+// syncHooks queues a notification for each change that the hooks should hear about. derived is true if this turn
+// derived a new desired state, so the pools may have changed.
 func (d *Director) syncHooks(v nodeview.View, derived bool) {
 	notifier := d.hooks.notifier
 	in := notify.Inputs{LinkUp: d.links.up, Health: d.health.verdicts, Begun: notifier.Begun}
@@ -71,8 +75,8 @@ func (d *Director) syncHooks(v nodeview.View, derived bool) {
 		notifier.Set(work.Hooks)
 	}
 	for _, e := range work.Events {
-		// The notifier calls ready before the hooks. It stays nil for other states, so that the hooks of a stop run at
-		// once, while a master still has its addresses.
+		// The notifier calls ready before it runs the hooks. It stays nil for other states, so that the hooks for a
+		// stop run immediately, while a master still holds its VIPs.
 		var ready func(context.Context)
 		switch e.State {
 		case notify.Master, notify.Backup, notify.Offered:
@@ -82,8 +86,9 @@ func (d *Director) syncHooks(v nodeview.View, derived bool) {
 	}
 }
 
-// awaitSettled waits until the host is in its desired state and, on a master, the pulled resources of a subject have
-// arrived. After settleTimeout it returns anyway; the status shows the reason.
+// awaitSettled delays a hook until the kernel is in the desired state and, on a master, the cloud addresses of the
+// blocks that s covers have moved to this node. It gives up after settleTimeout, in which case the status shows what's
+// wrong.
 func (d *Director) awaitSettled(ctx context.Context, s notify.Subject) {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
@@ -110,8 +115,8 @@ func (d *Director) awaitSettled(ctx context.Context, s notify.Subject) {
 	}
 }
 
-// close waits for the last notifications of a stop, for a limited time. After a crash the next director delivers the
-// rest.
+// close shuts down the notifier. If the node is stopping, it waits up to hooksTimeout for the remaining notifications.
+// Otherwise the director is crashing, so it leaves them for its replacement to deliver.
 func (h *hooks) close(c *config.Config, stopping bool) {
 	timeout := time.Duration(0)
 	if stopping {

@@ -7,14 +7,14 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 )
 
-// A test at a virtual address runs as seldom as once a minute, which is too long for `undrain --wait`. So it is hurried
-// while a command asks for its server.
+// The check that tests a real server through the VIP may run as rarely as once a minute, which is too slow for
+// `undrain --wait`. So while a command keeps asking about that server, the check runs every hurriedEvery.
 const (
 	hurriedEvery = time.Second
-	hurryLasts   = 5 * time.Second // after the last request; the command asks twice a second
+	hurryLasts   = 5 * time.Second // counted from the last request; the command asks twice a second
 )
 
-// hurryTest makes a test at a virtual address run often for a while.
+// hurryTest makes the health check with this target ID run every hurriedEvery, until hurryLasts from now.
 func (d *Director) hurryTest(id string, now time.Time) {
 	if d.checker.hurried == nil {
 		d.checker.hurried = make(map[string]time.Time)
@@ -26,7 +26,7 @@ func (d *Director) hurryTest(id string, now time.Time) {
 	d.checker.hurried[id] = now.Add(hurryLasts)
 }
 
-// endHurry returns the tests that no command waits for to their usual intervals.
+// endHurry returns the checks that hurryTest sped up to their usual intervals, once no command is asking about them.
 func (l *checkerLink) endHurry(now time.Time) {
 	before := len(l.hurried)
 	maps.DeleteFunc(l.hurried, func(_ string, until time.Time) bool { return now.After(until) })
@@ -35,7 +35,7 @@ func (l *checkerLink) endHurry(now time.Time) {
 	}
 }
 
-// pace shortens the intervals of a target if it is hurried.
+// pace shortens t's check intervals if hurryTest has asked for that.
 func (l *checkerLink) pace(t *healthcheck.Target) {
 	if _, hurried := l.hurried[t.ID]; hurried {
 		t.Every = hurriedEvery

@@ -14,14 +14,15 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// links holds the state of the interfaces of this host.
+// links holds the state of this host's network interfaces, as the kernel reports it. The maps are keyed by interface
+// name.
 type links struct {
 	up     map[string]bool   // an interface has no entry while its state is unknown
-	exist  map[string]bool   // every interface that the watcher has reported
+	exist  map[string]bool   // the interfaces that exist
 	macs   map[string]string // the hardware address of each interface that has one
-	dummy  map[string]bool   // see netif.Link.Dummy
-	synced bool              // the watcher has reported all interfaces
-	events chan netif.Event  // the events that the loop has not handled yet
+	dummy  map[string]bool   // the dummy and loopback interfaces; see netif.Link.Dummy
+	synced bool              // the initial list of interfaces is complete
+	events chan netif.Event  // kernel events that the loop hasn't handled yet
 	unsent map[string]bool   // the interfaces whose state has to be sent to the speaker
 }
 
@@ -36,14 +37,14 @@ func newLinks() links {
 	}
 }
 
-// changedLink is the change of an interface.
+// changedLink sums up a batch of kernel events for one interface.
 type changedLink struct {
 	state   netif.EventKind // LinkUp, LinkDown, LinkGone, or empty if unchanged
-	gone    bool            // it does not exist any more
+	gone    bool            // the interface no longer exists
 	renewed bool            // sockets and daemons that are bound to it may need a restart
 }
 
-// add updates the change with a later event of the same interface.
+// add merges e, a later event for the same interface, into the summary.
 func (c *changedLink) add(e netif.Event) {
 	switch e.Kind {
 	case netif.LinkUp, netif.LinkDown, netif.LinkGone:
@@ -56,8 +57,10 @@ func (c *changedLink) add(e netif.Event) {
 	}
 }
 
-// watchKernel handles an event in the goroutine of the watcher. If the queue is full, the watcher waits. If the
-// kernel then drops events, the watcher reads the state of all interfaces again.
+// watchKernel receives the kernel's link, address and route events, outside the loop. It wakes the applier for those
+// that may have undone its work, and queues events about links and other software's addresses for the loop. If the
+// queue is full, it blocks. Should the kernel drop events as a result, the watcher that calls it reads all interfaces
+// again.
 func (d *Director) watchKernel(e netif.Event) {
 	linkLost := e.Kind == netif.LinkDown || e.Kind == netif.LinkGone
 	mayBeBehindOurs := e.Kind == netif.AddressNew && !e.Address.Ours && e.Address.Ordered()
@@ -78,9 +81,9 @@ func (d *Director) watchKernel(e netif.Event) {
 	}
 }
 
-// handleLinkEvents handles an event and those that wait behind it. Only the latest state of each interface counts. A
-// LinkNew event does not contain the state, so it leaves the state unchanged: a wrong guess could cost this node a
-// role.
+// handleLinkEvents records a kernel event about an interface, along with any that are queued behind it. Only each
+// interface's latest state counts. A LinkNew event doesn't say whether the link is up, so it leaves the state alone,
+// because a wrong guess could cost this node its VIPs.
 func (d *Director) handleLinkEvents(first netif.Event) {
 	latest := make(map[string]changedLink)
 	synced := false
@@ -99,7 +102,7 @@ func (d *Director) handleLinkEvents(first netif.Event) {
 			d.links.dummy[e.Link.Name] = true
 		}
 		if e.Kind == netif.AddressGone && len(d.index.Holders[e.Address.Prefix.Addr()]) > 0 {
-			d.host.applier.Kick() // a master may have used this address of another program instead of its own
+			d.host.applier.Kick() // a master may have relied on someone else's copy of this VIP
 		}
 		link := latest[e.Link.Name]
 		link.add(e)
@@ -119,7 +122,7 @@ func (d *Director) handleLinkEvents(first netif.Event) {
 	if changed && slices.ContainsFunc(c.VRRP, hasRoutes) {
 		d.host.applier.Kick()
 	}
-	if synced { // all other interfaces are down or missing
+	if synced { // the list is complete, so any interface with an unknown state is down or missing
 		d.links.synced = true
 		for i := range c.VRRP {
 			name := c.VRRP[i].Interface
@@ -131,7 +134,8 @@ func (d *Director) handleLinkEvents(first netif.Event) {
 	}
 }
 
-// recordChange records the change of one interface.
+// recordChange records that an interface has appeared, vanished, gone up or down, or changed. Depending on what uses
+// the interface, it marks the desired state stale, notifies the applier or queues an update for the speaker.
 func (d *Director) recordChange(name string, link changedLink) {
 	l := &d.links
 	c := d.index.Config
@@ -158,7 +162,7 @@ func (d *Director) recordChange(name string, link changedLink) {
 		if isTracked(c, name) || hasForeignAddress(d.index, name) {
 			d.markStale()
 		}
-		cameUpLater := up && l.synced // an interface that was up at the start already has its kernel parameters
+		cameUpLater := up && l.synced // an interface that was up at startup already has its sysctls
 		if cameUpLater && carriesRouter {
 			d.host.applier.LinkCameUp()
 		}
@@ -175,9 +179,9 @@ func (d *Director) recordChange(name string, link changedLink) {
 	if !link.renewed {
 		return
 	}
-	// The sockets of the speaker and of the sync daemon are bound to the interface and its addresses. The events
-	// before links.synced describe the interfaces as they were at the start of this process, and the sync daemons
-	// already run on those.
+	// The speaker's and the sync daemons' sockets are bound to the interface and its addresses, so they have to be
+	// reopened. Events before links.synced only describe the interfaces as they were when this process started, and the
+	// sync daemons already run on those.
 	if _, known := l.up[name]; known && carriesRouter {
 		l.unsent[name] = true
 	}
@@ -187,7 +191,8 @@ func (d *Director) recordChange(name string, link changedLink) {
 	}
 }
 
-// recordLink records the state of an interface.
+// recordLink records whether an interface is up. If that's news and a virtual router runs on the interface, it queues
+// an update for the speaker, and tells the router's role when the link has come up.
 func (d *Director) recordLink(name string, up bool) {
 	before, known := d.links.up[name]
 	d.links.up[name] = up
@@ -205,8 +210,8 @@ func (d *Director) recordLink(name string, up bool) {
 	}
 }
 
-// resend prepares a whole configuration of the speaker. It returns the routers' interfaces that are down. It marks the
-// interfaces that are up as unsent, because they may have come up while no router was on them.
+// resend prepares the link states for sending the speaker a complete config. It returns the routers' interfaces that
+// are down. It marks those that are up as unsent, because they may have come up while no router was using them.
 func (l *links) resend(routers []vrrp.RouterConfig) (down []string) {
 	for i := range routers {
 		name := routers[i].Interface
@@ -220,7 +225,7 @@ func (l *links) resend(routers []vrrp.RouterConfig) (down []string) {
 	return down
 }
 
-// takeUnsent returns the states that have to be sent to the speaker, and marks them as sent.
+// takeUnsent returns the link states that the speaker hasn't been told about, and marks them as sent.
 func (l *links) takeUnsent() (states []speaker.Link) {
 	for name := range l.unsent {
 		states = append(states, speaker.Link{Interface: name, Up: l.up[name]})
@@ -229,12 +234,13 @@ func (l *links) takeUnsent() (states []speaker.Link) {
 	return states
 }
 
-// hasRouter reports whether a virtual router is on an interface.
+// hasRouter reports whether a virtual router runs on the named interface.
 func hasRouter(c *config.Config, name string) bool {
 	return slices.ContainsFunc(c.VRRP, func(v config.VRRP) bool { return v.Interface == name })
 }
 
-// hasForeignAddress reports whether a virtual router on a different interface has addresses on this one.
+// hasForeignAddress reports whether the named interface carries VIPs of a virtual router that runs on a different
+// interface.
 func hasForeignAddress(x *nodeview.Index, name string) bool {
 	onInterface := func(a netif.Address) bool { return a.Interface == name }
 	for _, all := range x.Elsewhere {
@@ -245,7 +251,7 @@ func hasForeignAddress(x *nodeview.Index, name string) bool {
 	return false
 }
 
-// hasRoute reports whether a route of a virtual router uses an interface.
+// hasRoute reports whether any virtual router has a route through the named interface.
 func hasRoute(c *config.Config, name string) bool {
 	for _, v := range c.VRRP {
 		for _, route := range v.Routes {
@@ -257,7 +263,7 @@ func hasRoute(c *config.Config, name string) bool {
 	return false
 }
 
-// isTracked reports whether a router's priority or an [[anycast]] block depends on an interface.
+// isTracked reports whether a router's priority or an [[anycast]] block depends on the named interface.
 func isTracked(c *config.Config, name string) bool {
 	tracksIt := func(t config.Tracker) bool {
 		return t.Kind == config.TrackInterface && t.Subject == name

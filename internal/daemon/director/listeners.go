@@ -16,9 +16,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
-// listeners holds the sockets on which the director listens, besides those for other directors.
+// listeners holds the director's listening sockets: the API, the web server and those for other hosts' claims to our
+// VIPs. The sockets for talking to other nodes are in Options.
 type listeners struct {
-	config *config.Config // the configuration that syncListeners last applied; nil before its first call
+	config *config.Config // the config that syncListeners last applied; nil before its first call
 	socket apiSocket
 	web    webServer
 	claims claimListener
@@ -40,7 +41,8 @@ func (l *listeners) init(d *Director) {
 	}
 }
 
-// syncListeners makes the listeners follow a new configuration.
+// syncListeners updates the web server's address, the API socket's group and the claim listeners if the config has
+// changed.
 func (d *Director) syncListeners() {
 	l := &d.listeners
 	c := d.index.Config
@@ -67,26 +69,27 @@ var (
 	}
 )
 
-// apiSocket is the socket of the API.
+// apiSocket manages the Unix socket on which the API listens.
 type apiSocket struct {
 	env     nodeview.Env
 	listen  func(path string) (net.Listener, error)
 	run     *statefile.Folder
 	backend api.Backend
 
-	configured string // the path according to the configuration
+	configured string // the path that the config asks for
 	path       string // the path that the listener reports; empty until the socket is open
 	group      string // the group whose members may read the status; empty if there is none
 	readers    string // the last group that was given access, or empty
 }
 
-// pathOf returns the path of the socket according to a configuration.
+// pathOf returns where the API socket belongs under config c: at api.socket if that's set, and otherwise in the run
+// directory.
 func (s *apiSocket) pathOf(c *config.Config) string {
 	return cmp.Or(c.API.Socket, s.run.Path(api.SocketName))
 }
 
-// open opens the socket. If a file at the default path is not a socket, it is renamed. A file at a configured path
-// stays, because it may belong to another program.
+// open opens the API socket. If something other than a socket is at the default path, it's moved aside. A file at a
+// configured path is left alone, because it may belong to other software.
 func (s *apiSocket) open(c *config.Config) (net.Listener, error) {
 	s.configured = s.pathOf(c)
 	info, err := os.Lstat(s.configured)
@@ -105,7 +108,7 @@ func (s *apiSocket) open(c *config.Config) (net.Listener, error) {
 	return listener, nil
 }
 
-// setGroup gives a group access to the socket, in place of the previous one.
+// setGroup gives a Unix group access to the API socket, replacing the previous group. An empty name ends the sharing.
 func (s *apiSocket) setGroup(group string) {
 	if group == s.group {
 		return
@@ -119,7 +122,8 @@ func (s *apiSocket) setGroup(group string) {
 	}
 }
 
-// restore opens the socket again if it is gone. Without it, commands would report that haldir is not running.
+// restore reopens the API socket if its file has been deleted. Otherwise commands would report that haldir isn't
+// running.
 func (s *apiSocket) restore() {
 	if s.path == "" {
 		return

@@ -15,23 +15,25 @@ import (
 
 var errUnknownKind = errors.New("unknown kind")
 
-// errNoAnswer reports that a process has not answered in time. Its text follows the name of that process.
+// errNoAnswer means that the speaker or checker didn't answer in time. Its text is meant to follow the process's name.
 var errNoAnswer = errors.New("does not answer")
 
+// send sends a message to another of this node's processes, and logs a warning if that fails.
 func send(to supervisor.Link, log *slog.Logger, kind, key string, body any) {
 	if err := to.Send(kind, key, body); err != nil {
 		log.Warn("cannot send to another process", "kind", kind, "error", err)
 	}
 }
 
-// logRefused logs a message that could not be handled, if err is not nil.
+// logRefused logs that a message from the named process couldn't be handled. It does nothing if err is nil.
 func logRefused(log *slog.Logger, from string, m supervisor.Message, err error) {
 	if err != nil {
 		log.Warn("message refused", "from", from, "kind", m.Kind, "error", err)
 	}
 }
 
-// requests holds the requests that wait for an answer of another process.
+// requests matches answers from the speaker or checker to the goroutines that are waiting for them. It belongs to the
+// loop, except for await.
 type requests[T any] struct {
 	waiting map[uint64]chan T // maps the ID of each open request to the channel for its answer
 	lastID  uint64
@@ -43,7 +45,7 @@ func (r *requests[T]) newID() uint64 {
 	return r.lastID
 }
 
-// answer passes an answer to the goroutine that waits for it, if there is one.
+// answer passes an answer to the goroutine that's waiting for the request with this ID, if there is one.
 func (r *requests[T]) answer(id uint64, answer T) {
 	if waiter, ok := r.waiting[id]; ok {
 		delete(r.waiting, id)
@@ -51,8 +53,8 @@ func (r *requests[T]) answer(id uint64, answer T) {
 	}
 }
 
-// await sends a request to another process and waits for its answer. The function request runs on the loop. It sends
-// the request, and returns its ID.
+// await sends a request to another process and waits up to timeout for the answer. It calls request on the loop, which
+// has to send the message and return its ID. process is the name to use in errors. await must not run on the loop.
 func (r *requests[T]) await(
 	ctx context.Context, l *eventLoop, process string, timeout time.Duration, request func() uint64,
 ) (answer T, err error) {
@@ -80,7 +82,7 @@ func (r *requests[T]) await(
 	}
 }
 
-// handleSupervisorMessage handles one message of the supervisor.
+// handleSupervisorMessage handles a message from the supervisor, which only ever sends the list of its child processes.
 func (d *Director) handleSupervisorMessage(m supervisor.Message) {
 	if m.Kind != supervisor.KindChildren {
 		logRefused(d.Log, "supervisor", m, errUnknownKind)
@@ -90,7 +92,8 @@ func (d *Director) handleSupervisorMessage(m supervisor.Message) {
 	logRefused(d.Log, "supervisor", m, err)
 }
 
-// recordChildren records the processes of this node, and adds their new restarts to the journal.
+// recordChildren stores the supervisor's list of this node's processes, and adds a journal event for each one that has
+// been restarted since the last list.
 func (d *Director) recordChildren(children supervisor.Children) {
 	for _, c := range children.Children {
 		last := d.children.Of(c.Role)

@@ -15,7 +15,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 )
 
-// handoverNode implements handover.Node.
+// handoverNode implements handover.Node, through which the handover procedures reach the director from outside the
+// loop. That interface documents the methods.
 type handoverNode struct{ d *Director }
 
 func (n handoverNode) Snapshot(ctx context.Context) (s handover.Snapshot, err error) {
@@ -75,7 +76,8 @@ func (n handoverNode) ForcePreemption(ctx context.Context, routers []string) (un
 	return undo, err
 }
 
-// request records a request with the function record, and passes it on to the speaker.
+// request sends the speaker a handover or reclaim message (depending on kind) for the routers, after calling record in
+// the same turn of the loop. It fails if the node is stopping.
 func (n handoverNode) request(ctx context.Context, kind string, routers []string, record func()) error {
 	err := n.d.doUnlessStopping(ctx, func() error {
 		record()

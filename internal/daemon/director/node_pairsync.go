@@ -14,7 +14,8 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// pairSyncNode implements pairsync.Node.
+// pairSyncNode implements pairsync.Node, through which the exchange with other nodes reaches the director from outside
+// the loop. That interface documents the methods.
 type pairSyncNode struct{ d *Director }
 
 func (n pairSyncNode) Visit(ctx context.Context, f func(nodeview.View, *override.Store) error) error {
@@ -30,6 +31,7 @@ func (n pairSyncNode) RereadAdvertKeys(ctx context.Context) {
 	running := d.reloader.State().Config
 	keys, err := readAdvertKeys(running, d.AdvertKeys)
 	_ = d.doUnlessStopping(ctx, func() error {
+		// Ignore the keys if a reload has replaced the config while we were reading them.
 		if d.index.Config == running {
 			d.peerTable.ReadKeys(keys, err, time.Now())
 		}
@@ -69,7 +71,7 @@ func (n pairSyncNode) ReadMembers(ctx context.Context, request api.MembersReques
 	}), nil
 }
 
-// sharedNumbers shares the sequence numbers of signed adverts. It implements pairsync.Shared.
+// sharedNumbers implements pairsync.Shared, to exchange the sequence numbers of signed adverts with the other nodes.
 type sharedNumbers struct{ d *Director }
 
 func (n sharedNumbers) Export(ctx context.Context, to *api.Exchange, _ api.Exchange) error {

@@ -15,7 +15,8 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// countByRouter counts the open TCP connections of some routers. It must not run on the loop.
+// countByRouter counts the open TCP connections to the given routers' VIPs, both to local servers and through IPVS, by
+// router name. It must not run on the loop.
 func countByRouter(
 	ctx context.Context, host apply.Host, c *config.Config, routers []config.VRRP,
 ) (map[string]linger.Open, error) {
@@ -54,14 +55,16 @@ func countByRouter(
 	return counts, nil
 }
 
-// localConnections lists the connections at some addresses, apart from those at the ports of their IPVS services.
+// localConnections lists the TCP connections to local servers on the VIPs that are the keys of services. It leaves out
+// the ports listed for each VIP, which belong to IPVS.
 func localConnections(host apply.Host, services map[netip.Addr]relay.Ports) ([]tcpconn.Connection, error) {
 	open, err := host.OpenConnections(slices.Collect(maps.Keys(services)))
 	ofIPVS := func(c tcpconn.Connection) bool { return services[c.Local.Addr()].HasTCP(c.Local.Port()) }
 	return slices.DeleteFunc(open, ofIPVS), err
 }
 
-// readCounters reads the counters of some services. Without services, the kernel need not have ip_vs.
+// readCounters reads the counters of the given IPVS services. With no keys it doesn't ask the kernel, so it also works
+// on a host without ip_vs.
 func readCounters(ctx context.Context, host apply.Host, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
 	if len(keys) == 0 {
 		return nil, nil

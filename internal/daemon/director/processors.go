@@ -5,12 +5,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/notify"
 )
 
-// fewAddresses is up to how many virtual addresses a status or a reload is short.
+// fewAddresses is the most VIPs for which a status request or a reload still counts as quick; see fitsOneProcessor.
 const fewAddresses = 16
 
-// fitsOneProcessor reports whether all work of the director is so short that a takeover can wait for it. That rules out
-// services, whose connection table may be large. It also rules out programs: the runtime keeps its processor until the
-// kernel has found a program on the disk.
+// fitsOneProcessor reports whether the director can run on a single processor with this config, because all its work is
+// quick enough for a takeover to wait behind it. That rules out IPVS services, whose connection table may be large. It
+// also rules out running commands, because the Go runtime holds on to the processor until the kernel has found the
+// executable on disk.
 func fitsOneProcessor(c *config.Config) bool {
 	addresses := 0
 	for _, block := range c.Blocks() {

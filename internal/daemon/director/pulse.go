@@ -14,23 +14,23 @@ const (
 	// a half such intervals.
 	maxHeartbeat = 250 * time.Millisecond
 	minHeartbeat = 40 * time.Millisecond
-	// stuckAfter is how long the applier may work without progress. The applier abandons a kernel call after
-	// apply.Timeout.
+	// stuckAfter is how long the applier may go without progress before the director stops its own heartbeat, so that
+	// the supervisor sees it as hung. It's longer than apply.Timeout, after which the applier abandons a kernel call.
 	stuckAfter = apply.Timeout + 5*time.Second
-	// maxDelay is how late an announcement may be before Sure has to verify the role of this node.
+	// maxDelay is how late a VIP announcement may be before Sure suspects a stall and verifies this node's role.
 	maxDelay = 100 * time.Millisecond
-	// catchUpTime is for how long after a stall the roles may be outdated.
+	// catchUpTime is how long after a stall the director's idea of its roles may still be out of date.
 	catchUpTime = time.Second
 )
 
-// heartbeat sends the heartbeats of the loop and the applier, and returns when the next ones are due. If the applier
-// works longer than desired.ReleaseTimeout, it has no heartbeat until it is done. In that time the speaker does not
-// become master, because the applier could not add the addresses.
+// heartbeat sends the heartbeats for the loop and the applier, and returns the time until the next ones are due. If the
+// applier has been busy for longer than desired.ReleaseTimeout, it gets no heartbeat until it's done. That keeps the
+// speaker from becoming master while the applier couldn't add the VIPs.
 func (d *Director) heartbeat(now time.Time) time.Duration {
 	interval := heartbeatInterval(d.index.Interval)
 	timeout := interval * 5 / 2
 	busy, still := d.host.applier.BusyFor(now)
-	if d.missesHeartbeat() { // first, because the next heartbeat hides that
+	if d.missesHeartbeat() { // check first, because the new heartbeat would hide it
 		d.stalledAt.Store(new(time.Now())) // the argument now may be from before the stall
 	}
 	if still < stuckAfter {
@@ -42,8 +42,8 @@ func (d *Director) heartbeat(now time.Time) time.Duration {
 	return interval
 }
 
-// heartbeatInterval returns the time between two heartbeats: a little less than that between two adverts, within
-// limits. The argument is zero if this node sends no adverts.
+// heartbeatInterval returns the time between heartbeats, which is a little less than advertInterval, but between
+// minHeartbeat and maxHeartbeat. advertInterval is zero if this node sends no adverts.
 func heartbeatInterval(advertInterval time.Duration) time.Duration {
 	interval := advertInterval * 4 / 5
 	if interval == 0 || interval > maxHeartbeat {
@@ -52,14 +52,17 @@ func heartbeatInterval(advertInterval time.Duration) time.Duration {
 	return max(interval, minHeartbeat)
 }
 
-// missesHeartbeat reports whether the heartbeat of the speaker or of the loop is overdue.
+// missesHeartbeat reports whether the speaker's or the loop's heartbeat is overdue.
 func (d *Director) missesHeartbeat() bool {
 	return d.Pulse.Late(supervisor.Speaker) > 0 || d.Pulse.Late(supervisor.Director) > 0
 }
 
-// Sure blocks until this node is certain that it may announce its addresses. The announcer calls it before each
-// announcement, with the delay of that announcement. After a stall, another node may be master. The delay does not show
-// a stall that has ended just before the announcement is due, but the heartbeats do.
+// Sure blocks until it's safe for this node to announce its VIPs, or ctx is canceled. The ARP announcer calls it before
+// each announcement, passing how late that announcement is.
+//
+// Normally it returns immediately. But after a stall, such as a VM snapshot, another node may have become master, so
+// Sure waits until the speaker has reported its roles and the kernel matches them. It checks the heartbeats as well as
+// late, because late misses a stall that ended just before the announcement was due.
 func (d *Director) Sure(ctx context.Context, late time.Duration) {
 	onTime := late < maxDelay && !d.missesHeartbeat()
 	stall := d.stalledAt.Load()
@@ -68,7 +71,7 @@ func (d *Director) Sure(ctx context.Context, late time.Duration) {
 		return
 	}
 	for ctx.Err() == nil {
-		// The speaker answers after it has sent all changes of its roles.
+		// The speaker only answers after it has sent all its role changes.
 		_, err := d.speakerState(ctx, speakerTimeout)
 		if err == nil {
 			_, err = d.awaitHost(ctx)

@@ -13,8 +13,9 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// keepRemoved remembers the routers that the speaker must stop or replace because of the new configuration, if they
-// still hold their addresses.
+// keepRemoved is called on a reload. It remembers each router that next removes, or moves to another interface or
+// router ID, if that router still holds its VIPs, so that its old settings apply until it has handed over. It also
+// forgets the roles of removed routers that hold no VIPs.
 func (r *roles) keepRemoved(old, next *config.Config) {
 	wanted := make(map[string]config.VRRP)
 	for _, v := range next.Routers() {
@@ -41,7 +42,7 @@ func (r *roles) keepRemoved(old, next *config.Config) {
 	}
 }
 
-// servicesOf returns the services at the addresses of a virtual router.
+// servicesOf returns the services that listen on a virtual router's VIPs, with each Listen list narrowed to those VIPs.
 func servicesOf(c *config.Config, router string) (services []config.Service) {
 	for _, s := range c.Services {
 		s.Listen = slicesx.Filter(s.Listen, func(a netip.AddrPort) bool {
@@ -54,20 +55,22 @@ func servicesOf(c *config.Config, router string) (services []config.Service) {
 	return services
 }
 
+// isRemoved reports whether a reload has removed or replaced the router and it's still handing over.
 func (r *roles) isRemoved(router string) bool {
 	return slices.ContainsFunc(r.removed, func(l nodeview.RemovedRouter) bool {
 		return l.Router.Name == router
 	})
 }
 
-// dropRemoved forgets a removed router.
+// dropRemoved forgets the old settings of a router that a reload has removed or replaced.
 func (r *roles) dropRemoved(router string) {
 	r.removed = slices.DeleteFunc(r.removed, func(l nodeview.RemovedRouter) bool {
 		return l.Router.Name == router
 	})
 }
 
-// dropAllRemoved ends all removed routers. Only the speaker that has died knew them.
+// dropAllRemoved ends the roles of all the routers that a reload removed and that were still handing over. It's for
+// when the speaker is replaced, because only the old speaker knew about them.
 func (r *roles) dropAllRemoved(now time.Time) {
 	for _, removed := range r.removed {
 		r.byName[removed.Router.Name] = desired.EndedRole(vrrp.ReasonRemoved, now)
@@ -75,8 +78,9 @@ func (r *roles) dropAllRemoved(now time.Time) {
 	r.removed = nil
 }
 
-// effective returns the running configuration, extended by the removed routers that have not handed over yet. It
-// forgets the removed routers that have handed over.
+// effective returns the running config plus the routers that a reload removed but that haven't handed over yet, along
+// with their services. If there are none, it returns the running config itself. As a side effect, it forgets the
+// removed routers that have finished handing over.
 func (r *roles) effective() *config.Config {
 	running := r.index.Config
 	handedOver := func(removed nodeview.RemovedRouter) bool {
@@ -92,7 +96,7 @@ func (r *roles) effective() *config.Config {
 		return r.isRemoved(v.Name)
 	})
 	c.Services = slices.Clone(c.Services)
-	served := make(map[ipvsctl.ServiceKey]bool) // true if the running configuration serves it on this node
+	served := make(map[ipvsctl.ServiceKey]bool) // whether this node already serves it under the running config
 	for listen, s := range config.Listeners(running.Services) {
 		role := r.byName[s.Router(listen)]
 		served[desired.ServiceKey(*s, listen)] = role.Holds()

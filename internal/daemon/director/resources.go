@@ -18,17 +18,18 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
-// settleTimeout is how long a resource or a hook waits until the host is in the desired state of the new role.
+// settleTimeout is how long a resource job or a hook waits for the kernel to match a new role before it runs anyway.
 const settleTimeout = 5 * time.Second
 
-// resources runs the jobs that a resource.Set asks for, such as starting systemd units or moving the addresses of a
-// cloud.
+// resources runs the jobs that a resource.Set asks for. A resource is something outside the kernel that follows a role,
+// so a job might start a systemd unit or move a cloud address.
 type resources struct {
 	*resource.Set
 	units *units.Driver
-	// shutdownOrderFor is the configuration whose units systemd stops after haldir; nil before the first turn.
+	// shutdownOrderFor is the config for which systemd was last told to stop the units only after haldir. It's nil
+	// before the first reconcile.
 	shutdownOrderFor *config.Config
-	running          map[uint64]context.CancelFunc // maps the ID of each running job to the function that interrupts it
+	running          map[uint64]context.CancelFunc // cancels each running job, by job ID
 	refusals         refusals
 }
 
@@ -44,7 +45,8 @@ func (r *resources) init(o Options, env nodeview.Env) {
 	r.refusals.changes = syncx.Rounds[error]{Run: r.refusals.apply, Start: env.Go}
 }
 
-// syncResources starts the jobs that are due, and interrupts those whose result is no longer wanted.
+// syncResources starts the jobs that are due, such as starting a unit or moving a cloud address, and interrupts those
+// whose result is no longer wanted.
 func (d *Director) syncResources(v nodeview.View) {
 	r := &d.resources
 	if r.shutdownOrderFor != v.Config {
@@ -67,8 +69,8 @@ func (d *Director) syncResources(v nodeview.View) {
 	}
 }
 
-// runJob runs a job outside the loop, and records its end. It first waits for the kernel, but runs the job even if that
-// wait fails.
+// runJob runs a resource job outside the loop, and then reports the result to the loop. Before that, it waits up to
+// settleTimeout for any kernel changes that the job depends on, but runs the job even if that wait fails.
 func (d *Director) runJob(ctx context.Context, j resource.Job) {
 	r := &d.resources
 	settling, cancel := context.WithTimeout(ctx, settleTimeout)
@@ -76,7 +78,8 @@ func (d *Director) runJob(ctx context.Context, j resource.Job) {
 	if j.Action == resource.Apply && j.Goal == resource.Here {
 		_, _ = d.awaitHost(settling) // clients might connect as soon as the job has ended
 	} else if j.Spec.Mode == resource.Exclusive {
-		// This also restores rules that another program has removed.
+		// Wait for the rules that keep clients from being refused. This also restores them if other software has
+		// removed them.
 		_, _ = r.refusals.changes.Wait(settling, settleTimeout)
 	}
 	err := j.Driver.Run(ctx, j)
@@ -97,15 +100,16 @@ var dropRefusalsFailed = problems.Kind{
 	Quiet: true,
 }
 
-// refusals keeps clients from failing while exclusive resources move to another node: this host drops the packets
-// that would refuse connections to the addresses of resource.Set.Closed.
+// refusals keeps clients from getting "connection refused" while a systemd unit moves to another node. It makes this
+// host drop the packets that would refuse connections to the VIPs in resource.Set.Closed, so that clients wait instead.
 type refusals struct {
 	drop     func([]netip.Addr) error // Options.DropRefusals
 	problems *problems.Set
 	changes  syncx.Rounds[error]          // runs apply in the background, one call at a time
-	dropped  atomic.Pointer[[]netip.Addr] // the latest addresses; nil if there never were any
+	dropped  atomic.Pointer[[]netip.Addr] // the VIPs last passed to set; nil if there never were any
 }
 
+// addresses returns the VIPs for which refusals should currently be dropped.
 func (r *refusals) addresses() []netip.Addr {
 	if all := r.dropped.Load(); all != nil {
 		return *all
@@ -113,7 +117,7 @@ func (r *refusals) addresses() []netip.Addr {
 	return nil
 }
 
-// set changes the addresses, in the background.
+// set replaces the VIPs for which refusals are dropped. The kernel is updated in the background.
 func (r *refusals) set(addresses []netip.Addr) {
 	if !slices.Equal(addresses, r.addresses()) {
 		r.dropped.Store(&addresses)
@@ -121,16 +125,16 @@ func (r *refusals) set(addresses []netip.Addr) {
 	}
 }
 
-// apply passes the latest addresses to the kernel. Only refusals.changes calls it.
+// apply updates the kernel's rules to match the VIPs last passed to set. Only refusals.changes calls it.
 func (r *refusals) apply() error {
 	err := r.drop(r.addresses())
 	r.problems.Set(dropRefusalsFailed, err)
 	return err
 }
 
-// end removes the rules at the end of the node.
+// end removes the rules that drop refusals when the node stops, if there ever were any.
 func (r *refusals) end() {
 	if r.dropped.Load() != nil {
-		_ = r.drop(nil) // apply has logged why the kernel does not support them
+		_ = r.drop(nil) // if the kernel doesn't support the rules, apply has already logged why
 	}
 }

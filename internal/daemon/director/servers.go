@@ -14,7 +14,8 @@ import (
 
 var misconfiguredServer = problems.Kind{Log: "a server on this node is set up wrongly", Level: slog.LevelWarn}
 
-// recordMistakes records what is wrong with the tracked servers of this host.
+// recordMistakes reports setup mistakes in the servers that trackers watch on this host as a problem in the status. It
+// also updates tracking.misdirected, which affects the priorities.
 func (d *Director) recordMistakes(all []clientwatch.Mistake) {
 	misdirected := make(map[string]bool)
 	var texts []string
@@ -22,7 +23,7 @@ func (d *Director) recordMistakes(all []clientwatch.Mistake) {
 		if m.Misdirected {
 			misdirected[m.Target] = true
 		}
-		// A server that listens only at a virtual address is a problem only once its tracker is down.
+		// A server that only listens on a VIP isn't a problem until its tracker is down.
 		trackerDown := d.health.verdicts[m.Target].Status == healthcheck.Down
 		if !m.Misdirected || trackerDown {
 			texts = slicesx.Include(texts, m.Text)

@@ -10,31 +10,33 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
-// tracking owns the states of the trackers and the effective priorities that follow from them.
+// tracking holds the state of the config's trackers, and the effective VRRP priorities that result from them and from
+// what this host lacks. It has nothing to do with conntrack.
 type tracking struct {
-	priorities map[string]track.EffectivePriority           // by the name of the virtual router
-	links      map[desired.InterfaceTracker]*track.Debounce // delays the changes of each tracked interface
+	priorities map[string]track.EffectivePriority           // by virtual router name
+	links      map[desired.InterfaceTracker]*track.Debounce // applies each interface tracker's up and down delays
 	lacks      lackRecords
 	// proven contains the trackers that have been up on this node at least once since they were configured; see
-	// TrackerStates.Factor. It is saved with the health of the real servers, because it has to outlive a crash and a
-	// reboot. It is replaced, never changed.
+	// desired.TrackerStates.Factor. It's saved in the health cache, because it has to survive a crash or a reboot. The
+	// map is replaced, never modified.
 	proven        map[string]bool
 	provenChanges uint64 // how often proven has changed
-	// misdirected contains the targets of the trackers whose servers listen only at a virtual address. It is replaced,
-	// never changed.
+	// misdirected contains the target IDs of the trackers whose server only listens on a VIP, and so not where the
+	// tracker checks. The map is replaced, never modified.
 	misdirected map[string]bool
 
-	loadedAt time.Time // when the running configuration was loaded
-	stale    bool      // the applier's errors or misdirected have changed, so the priorities have to be derived again
-	due      time.Time // when the priorities change even without an event; zero if they do not
+	loadedAt time.Time // when the running config was loaded
+	stale    bool      // the priorities have to be derived again, even if the desired state doesn't
+	due      time.Time // when the priorities next change even without an event; zero means never
 }
 
 func newTracking() tracking { return tracking{lacks: make(lackRecords)} }
 
-// firstCheckTimeout is how long a router that has just started waits for the first result of a tracker with a weight.
+// firstCheckTimeout is how long after the config is loaded a router waits for a weighted tracker's first result.
 const firstCheckTimeout = 10 * time.Second
 
-// derivePriorities computes the effective priorities.
+// derivePriorities computes each virtual router's effective priority and eligibility from its configured priority, its
+// trackers and any prerequisites that this host is missing.
 func (d *Director) derivePriorities(now time.Time) {
 	t := &d.tracking
 	index := d.index
@@ -64,7 +66,7 @@ func (d *Director) derivePriorities(now time.Time) {
 		}
 		last, known := before[name]
 		if p.Faulty != last.Faulty || p.LastResort != last.LastResort {
-			d.lingers.Next = now // it has seen only the previous priority
+			d.lingers.Next = now // deriveLingers ran earlier in this turn, with the old priority
 		}
 		worthLogging := known || p.Why != ""
 		if p != last && worthLogging {
@@ -77,7 +79,8 @@ func (d *Director) derivePriorities(now time.Time) {
 	t.stale = false
 }
 
-// applyLacks makes the routers that this host cannot serve a last resort. It returns the lack of each, by its name.
+// applyLacks lowers this node to a last resort for each router that the host is missing a prerequisite for, or that
+// moves together with such a router. It returns a description of what's missing, by router name.
 func (t *tracking) applyLacks(index *nodeview.Index) map[string]string {
 	lacking := make(map[string]string)
 	if len(t.lacks) == 0 {
@@ -96,8 +99,8 @@ func (t *tracking) applyLacks(index *nodeview.Index) map[string]string {
 	return lacking
 }
 
-// trackerStates returns the states of the trackers, and the next time at which a state changes even without an event.
-// Zero means never.
+// trackerStates returns the current state of all trackers, and when one will next change even without an event (zero
+// means never).
 func (d *Director) trackerStates(now time.Time) (states desired.TrackerStates, next time.Time) {
 	t := &d.tracking
 	states = desired.TrackerStates{
@@ -114,8 +117,8 @@ func (d *Director) trackerStates(now time.Time) (states desired.TrackerStates, n
 	return states, next
 }
 
-// readLinks returns the states of the tracked interfaces, and the next time at which a state changes even without an
-// event. Zero means never.
+// readLinks returns the state of each interface tracker after its up and down delays are applied, and when the next
+// delay expires (zero means never). It forgets trackers that are no longer in c.
 func (t *tracking) readLinks(
 	now time.Time, c *config.Config, links *links,
 ) (states map[desired.InterfaceTracker]track.Status, next time.Time) {
@@ -132,7 +135,7 @@ func (t *tracking) readLinks(
 				link = &track.Debounce{UpDelay: tracker.UpDelay, DownDelay: tracker.DownDelay}
 			}
 			used[key] = link
-			// After the first complete list, an interface that is not in it does not exist.
+			// Once the initial list of interfaces is complete, one that isn't on it doesn't exist, and counts as down.
 			if up, known := links.up[tracker.Subject]; known || links.synced {
 				link.See(now, up)
 			}

@@ -19,9 +19,9 @@ import (
 const (
 	// webTimeout is how long a client may take to send a request.
 	webTimeout = 10 * time.Second
-	// listenRetryInterval is the pause after listening on the address has failed.
+	// listenRetryInterval is how long the web server waits before it tries to listen again after a failure.
 	listenRetryInterval = time.Second
-	// maxHeaderBytes limits the size of the header of a request.
+	// maxHeaderBytes limits the size of a request's headers.
 	maxHeaderBytes = 16 << 10
 )
 
@@ -41,8 +41,8 @@ type webServer struct {
 	running sync.Mutex      // held by the running server; the next one waits for it
 }
 
-// serve moves the server to a new address, or stops it if at is zero. If the server cannot listen
-// there, the status shows that, and it tries again.
+// serve starts the web server on at, or moves it there, or stops it if at is zero. It doesn't block. If the server
+// can't listen on that address, the status shows the problem and the server keeps retrying.
 func (s *webServer) serve(at netip.AddrPort) {
 	if at == s.address {
 		return
@@ -72,7 +72,7 @@ func (s *webServer) serve(at netip.AddrPort) {
 	})
 }
 
-// run serves requests until ctx ends or the server fails.
+// run serves HTTP requests on listener until ctx is canceled or the server fails.
 func (s *webServer) run(ctx context.Context, listener net.Listener) error {
 	handler := web.Handler(s.node)
 	if at, ok := listener.Addr().(*net.TCPAddr); ok && at.IP.IsLoopback() {
@@ -90,6 +90,8 @@ func (s *webServer) run(ctx context.Context, listener net.Listener) error {
 	}
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
-	api.Bound(server, "/master/") // a load balancer would mistake a refusal for a backup
+	// Never refuse /master/ requests under load, because an external load balancer would take that to mean this node is
+	// a backup.
+	api.Bound(server, "/master/")
 	return server.Serve(listener)
 }
