@@ -10,8 +10,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Capture is an IPv4 route that leads to a server, and whose source is a virtual address of that server. The server
-// drops packets from its own address, such as health checks.
+// Capture is an IPv4 route that leads to a server, and whose source is a VIP that the server has too. The server drops
+// packets from its own address, such as health checks.
 type Capture struct {
 	Route  Route
 	Server netip.Addr
@@ -51,7 +51,7 @@ func (c Capture) Bypass() Route {
 	return r
 }
 
-// hostHasCloserRoute reports whether the file shows that the host reaches the server by a more specific route.
+// hostHasCloserRoute reports whether the config shows that the host reaches the server by a more specific route.
 func (c Capture) hostHasCloserRoute(forward forwarding.Mode, networks []netip.Prefix) bool {
 	isDefault := c.Route.Destination.Bits() <= 1 // or one of its halves
 	isNeighbour := forward == forwarding.DR

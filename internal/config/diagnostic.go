@@ -16,15 +16,14 @@ type Diagnostic struct {
 	Path       string `json:"path,omitempty"`       // the key with its block's name: service "web" real[1].address
 	Value      string `json:"value,omitempty"`      // as written, shortened
 	Message    string `json:"message"`              // what is wrong
-	Legal      string `json:"legal,omitempty"`      // the legal values
+	Legal      string `json:"legal,omitempty"`      // the valid values
 	Suggestion string `json:"suggestion,omitempty"` // what the user probably meant
 
 	Rank int  `json:"-"` // the position of File in the order of reading, from 0
 	Risk Risk `json:"-"` // empty unless the doctor repeats this warning
 }
 
-// Risk is a kind of outage that a warning predicts from the networks of a director. Its value is the ID of the
-// doctor's finding.
+// Risk is a kind of outage that a warning predicts from a node's networks. Its value is the ID of the doctor's finding.
 type Risk string
 
 // The risks.

@@ -31,8 +31,8 @@ type serviceSum struct {
 	sum Sum
 }
 
-// Digest returns the SHA-256, in hexadecimal, of the canonical configuration. Directors use it to compare their
-// configurations. The first call computes it. Without a Digester it is empty.
+// Digest returns the SHA-256, in hexadecimal, of the canonical config. Nodes use it to compare their configs. The first
+// call computes it. Without a Digester it is empty.
 func (c *Config) Digest() string { return c.digestWith(nil).text }
 
 // DigestAfter returns the same as Digest, but hashes only the services that differ from those of an earlier

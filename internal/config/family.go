@@ -17,7 +17,7 @@ const (
 	ipv6 = true
 )
 
-// Loopback returns the address that stands for the director itself in IPVS.
+// Loopback returns the address that stands for this node itself in IPVS.
 func Loopback(six bool) netip.Addr {
 	if six {
 		return netip.IPv6Loopback()
@@ -132,7 +132,7 @@ func (s Service) Router(listen netip.AddrPort) string {
 
 // At returns the service for one listener, with only the real servers and the sorry server that can serve that
 // listener. These are the servers of the listener's family. If there are none, a tunnel can carry one family over the
-// other. The director itself can serve every listener. The result shares memory with s.
+// other. A server that is this node itself can serve every listener. The result shares memory with s.
 func (s Service) At(listen netip.AddrPort) Service {
 	across := s.tunnelsAcross(listen)
 	serves := func(r Real) bool { return across || r.fitsFamily(listen) } // Serves would allocate

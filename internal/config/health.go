@@ -18,8 +18,7 @@ type Check struct {
 	// Address is the address to check. The zero value means the address of the real server.
 	Address netip.Addr
 	Port    uint16 // zero means the port of the real server
-	// ThroughVIP sends the check to the virtual address, and from there over the forwarding
-	// path to this real server.
+	// ThroughVIP sends the check to the VIP, and from there over the forwarding path to this real server.
 	ThroughVIP bool
 	// Source is the address or interface of this host that the check comes from. Empty leaves
 	// the choice to the routes.

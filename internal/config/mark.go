@@ -31,7 +31,7 @@ func (r Range) String() string {
 	return text
 }
 
-// Addresses returns every virtual address of s once, sorted.
+// Addresses returns every VIP of s once, sorted.
 func (s Service) Addresses() []netip.Addr {
 	all := slicesx.Map(s.Listen, netip.AddrPort.Addr)
 	for _, r := range s.Marked {

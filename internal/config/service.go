@@ -16,7 +16,7 @@ func (s Service) Servers() []Real {
 	return append(slices.Clip(s.Real), *s.Pool.Sorry)
 }
 
-// RemoteServers returns the Servers, except for the director itself. The result may share memory with s.
+// RemoteServers returns the Servers, except for this node itself. The result may share memory with s.
 func (s Service) RemoteServers() []Real {
 	all := s.Servers()
 	if !slices.ContainsFunc(all, Real.Local) {
@@ -25,7 +25,7 @@ func (s Service) RemoteServers() []Real {
 	return slicesx.Filter(all, func(r Real) bool { return !r.Local() })
 }
 
-// ServersHaveVIP reports whether the servers of s must have its virtual addresses.
+// ServersHaveVIP reports whether the servers of s must have its VIPs.
 func (s Service) ServersHaveVIP() bool { return !s.NAT() && !s.Redirect }
 
 // NAT reports whether the director changes the destination of requests, so that the replies have to return through it.
@@ -34,7 +34,7 @@ func (s Service) NAT() bool { return s.Forward == forwarding.NAT || s.SNAT() }
 // SNAT reports whether the director replaces the source of requests too.
 func (s Service) SNAT() bool { return s.Forward == forwarding.SNAT }
 
-// SourceFor returns the address that replaces the source of requests to a virtual address, if SNAT is true.
+// SourceFor returns the address that replaces the source of requests to a VIP, if SNAT is true.
 func (s Service) SourceFor(vip netip.Addr) netip.Addr {
 	sameFamily := func(a netip.Addr) bool { return a.Is4() == vip.Is4() }
 	if source, set := slicesx.Find(s.Sources, sameFamily); set {

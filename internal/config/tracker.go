@@ -175,7 +175,7 @@ func (t Tracker) OnlyFindsServer() bool {
 }
 
 // KnowsServers reports whether a [[vrrp]] block has a check or a service that shows whether its clients are served. A
-// process tracker does not count, because a process might run without listening on the address.
+// process tracker does not count, because a process might run without listening on the VIP.
 func (c *Config) KnowsServers(v VRRP) bool {
 	ofRouter := func(s Service) bool { return s.VRRP == v.Name }
 	hasCheck := slices.ContainsFunc(c.Trackers(v), Tracker.checksServer)

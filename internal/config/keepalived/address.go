@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// addresses translates the virtual addresses, and the excluded ones, which adverts do not list.
+// addresses translates the VIPs, and the excluded ones, which adverts do not list.
 func (t *translator) addresses(s *statement, r *router) (listed, excluded []string) {
 	for _, a := range s.entries("virtual_ipaddress") {
 		p, ok := parsePrefix(a.name)

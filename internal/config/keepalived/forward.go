@@ -84,7 +84,7 @@ func (t *translator) forwarding(s *statement, svc *service, reals []*server, sor
 		r.method = cmp.Or(r.method, inherited)
 	}
 
-	// The method makes no difference for the director itself.
+	// The method makes no difference for a server that is the node itself.
 	remote := slices.DeleteFunc(servers, func(r *server) bool { return r.local })
 	count := map[method]int{}
 	var chosen method

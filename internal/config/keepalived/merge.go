@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// merge combines the configurations of all nodes. haldir uses the same file on all nodes, so a setting that only one
+// merge combines the configurations of all nodes. haldir uses the same config on all nodes, so a setting that only one
 // node has applies to all nodes. If the nodes differ in a setting, the first node's value applies. The parameter others
 // lists the nodes of which only the priority is known.
 func merge(nodes []*translator, others []Source, ns *notes) []*block {

@@ -106,8 +106,8 @@ func (o ownValues) isHostAddress(text string) bool {
 	return err == nil && a.IsGlobalUnicast() && !slices.Contains(o.virtual, a)
 }
 
-// mayBeOwn reports whether an address is near a virtual one, as those of the nodes usually are. Many files omit the
-// length of the prefix.
+// mayBeOwn reports whether an address is near a VIP, as those of the nodes usually are. Many files omit the length of
+// the prefix.
 func (t *translator) mayBeOwn(a netip.Addr) bool {
 	usualLength := 64
 	if a.Is4() {

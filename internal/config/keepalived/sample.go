@@ -23,7 +23,7 @@ func isSampleServer(s *statement) bool {
 	return found && !slices.ContainsFunc(s.named("real_server"), isOwn)
 }
 
-// isSample recognises the sample file by the addresses that all its versions contain.
+// isSample recognizes the sample file by the addresses that all its versions contain.
 func isSample(root *statement) bool {
 	instances := root.named("vrrp_instance")
 	servers := root.named("virtual_server")

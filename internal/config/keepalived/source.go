@@ -51,8 +51,8 @@ const configDir = "/etc/keepalived"
 // a copy from another node.
 func isOriginal(conf string) bool { return path.Dir(conf) == configDir }
 
-// locate returns where a file of a node is on this machine. If conf is a copy, either the whole folder was copied with
-// it, or the other files are directly next to it.
+// locate returns where a file of a node is on this machine. If conf is a copy, either the whole directory was copied
+// with it, or the other files are directly next to it.
 func locate(conf, name string) string {
 	dir := path.Dir(conf)
 	if isOriginal(conf) || strings.HasPrefix(name, dir+"/") {

@@ -90,7 +90,7 @@ func (t *translator) globals(instances []*statement) {
 	t.mail()
 }
 
-// connectionSync translates the daemon that synchronises connections with the other node.
+// connectionSync translates the daemon that synchronizes connections with the other node.
 func (t *translator) connectionSync(instances []*statement) {
 	s := t.global.get("lvs_sync_daemon")
 	instance := ""

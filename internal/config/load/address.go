@@ -21,7 +21,7 @@ const (
 // maxInterfaceName is the kernel's limit for the length of an interface name or a label: IFNAMSIZ without the NUL.
 const maxInterfaceName = 15
 
-// parseVIP reads a virtual address. Host bits are kept.
+// parseVIP reads a VIP. Host bits are kept.
 func parseVIP(text string) (netip.Prefix, problem) {
 	prefix, err := netip.ParsePrefix(text)
 	if err != nil {
@@ -63,7 +63,7 @@ func explainVIP(text string, err error) problem {
 	return problem{message: "not an address with prefix length" + reason(err), legal: vipLegal}
 }
 
-// whyNotVIP returns why a prefix cannot be a virtual address, or an empty string if it can.
+// whyNotVIP returns why a prefix cannot be a VIP, or an empty string if it can.
 func whyNotVIP(prefix netip.Prefix) string {
 	addr := prefix.Addr()
 	if prob := checkHost(addr, vipLegal); prob.message != "" {
@@ -239,7 +239,7 @@ func explainReal(text string, addrErr, portErr error) problem {
 	return problem{message: "not an address" + reason(addrErr), legal: realLegal}
 }
 
-// parsePeer reads the address of a director.
+// parsePeer reads the address of a node.
 func parsePeer(text string) (netip.Addr, problem) {
 	addr, err := netip.ParseAddr(text)
 	_, portErr := netip.ParseAddrPort(text)

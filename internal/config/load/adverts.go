@@ -60,7 +60,7 @@ func refusePeer(f listed[netip.Addr], before []listed[netip.Addr]) problem {
 	return problem{}
 }
 
-// checkPeers checks that no peer is a virtual address, which moves between the directors.
+// checkPeers checks that no peer is a VIP, because a VIP moves between the nodes.
 func (doc *document) checkPeers(b *vrrpBlock) {
 	for _, f := range b.peers {
 		if doc.host.vips[f.parsed] {
@@ -72,8 +72,8 @@ func (doc *document) checkPeers(b *vrrpBlock) {
 	}
 }
 
-// checkOwnPeer finds peer lists that omit this node: there is a peer for each director, but none is an address of the
-// router's interface. The other directors would then drop this node's adverts.
+// checkOwnPeer finds peer lists that omit this node: there is a peer for each node, but none is an address of the
+// router's interface. The other nodes would then drop this node's adverts.
 func (doc *document) checkOwnPeer(b *vrrpBlock) {
 	if len(b.peers) == 0 || b.peersInvalid || !doc.hasPriority(b) {
 		return

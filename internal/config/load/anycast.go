@@ -184,7 +184,7 @@ func (b *serviceBlock) assignToAnycast(block string) {
 	}
 }
 
-// withStatelessHint adds a hint to a problem with stateless if the file does not have that key.
+// withStatelessHint adds a hint to a problem with stateless if the config does not have that key.
 func (b *serviceBlock) withStatelessHint(prob problem) problem {
 	if b.child("stateless") == nil {
 		prob.message += ", and a service at an anycast address is stateless by default"

@@ -96,7 +96,7 @@ func parseBroadcast(value string) (netip.Addr, problem) {
 	return netip.Addr{}, problem{message: "not an IPv4 address"}
 }
 
-// checkDevices reports virtual addresses on lo and tunnel devices, where only real servers may have them.
+// checkDevices reports VIPs on lo and tunnel devices, where only real servers may have them.
 func (doc *document) checkDevices(b *vrrpBlock) {
 	check := func(report func(place, problem), at place, ifname string) {
 		if ifname == "lo" || slices.Contains(netif.TunnelDevices(), ifname) {

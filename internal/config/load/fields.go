@@ -100,7 +100,7 @@ func isName(s string) bool {
 	for i, c := range []byte(s) {
 		switch {
 		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9':
-			// Letters and digits are legal in any position.
+			// Letters and digits are valid in any position.
 		case c == '.', c == '_', c == '-':
 			if i == 0 {
 				return false
@@ -209,7 +209,7 @@ var otherUnits = strings.NewReplacer(
 	"hours", "h", "hour", "h",
 )
 
-// withUnit appends the first unit that makes number a legal duration. It returns an empty string if no unit does.
+// withUnit appends the first unit that makes number a valid duration. It returns an empty string if no unit does.
 func withUnit(number string, s span) string {
 	for _, unit := range []string{"s", "ms"} {
 		d, err := time.ParseDuration(number + unit)

@@ -55,7 +55,7 @@ func CandidatePath(path, name string) (string, error) {
 	return at, nil
 }
 
-// readSources reads the configuration at path, which is a file or a folder that contains mainFile.
+// readSources reads the configuration at path, which is a file or a directory that contains mainFile.
 func readSources(path string, opt Options) ([]*source, error) {
 	names, listErr := fileNames(path) // an error becomes the last source, and is reported with the other findings
 	if opt.As != "" && !slices.Contains(names, opt.As) {
@@ -121,7 +121,7 @@ func inDropInFolder(main string) (names []string, err error) {
 	return names, err
 }
 
-// warnWorldWritable warns of files and their folders that all users can change, because a configuration can run
+// warnWorldWritable warns of files and their directories that all users can change, because a configuration can run
 // programs as root.
 func warnWorldWritable(sources []*source) (warnings config.Diagnostics) {
 	warn := func(name string, rank int, mode fs.FileMode) {
@@ -148,7 +148,7 @@ func warnWorldWritable(sources []*source) (warnings config.Diagnostics) {
 		}
 		seen[folder] = true
 		info, err := os.Stat(folder)
-		if err == nil && info.Mode()&fs.ModeSticky == 0 { // in a sticky folder, only its owner can replace a file
+		if err == nil && info.Mode()&fs.ModeSticky == 0 { // in a sticky directory, only a file's owner can replace it
 			warn(folder, src.rank, info.Mode().Perm())
 		}
 	}

@@ -300,7 +300,7 @@ func (t *table) hasPriorityFor(node string) bool {
 	return priority != nil && priority.Kind == syntax.Table && priority.Child(node) != nil
 }
 
-// opposite recognises the negation of a known key, such as nopreempt. It returns the equivalent setting of the known
+// opposite recognizes the negation of a known key, such as nopreempt. It returns the equivalent setting of the known
 // key, such as "preempt = false", or an empty string.
 func (t *table) opposite(n *syntax.Node) string {
 	if t.section == nil {
@@ -322,8 +322,8 @@ func (t *table) opposite(n *syntax.Node) string {
 	return ""
 }
 
-// renamed returns the problem for a key n that has a different name in haldir. If possible, it suggests
-// the haldir key with a legal value.
+// renamed returns the problem for a key n that has a different name in haldir. If possible, it suggests the haldir key
+// with a valid value.
 func (t *table) renamed(n *syntax.Node, name string) problem {
 	prob := problem{message: "unknown setting: in haldir it is called " + name}
 	if t.section != nil {
@@ -336,7 +336,7 @@ func (t *table) renamed(n *syntax.Node, name string) problem {
 	return prob
 }
 
-// suggest returns the name of k if v is a legal value for k. Otherwise it returns "name = corrected value", or an empty
+// suggest returns the name of k if v is a valid value for k. Otherwise it returns "name = corrected value", or an empty
 // string if it cannot correct v.
 func (k *key) suggest(v value) string {
 	if k.traits.has(sensitive) {
@@ -352,7 +352,7 @@ func (k *key) suggest(v value) string {
 	return k.name + " = " + meant
 }
 
-// correct reports whether v is a legal value for k. If it is not, meant is the corrected value, or empty.
+// correct reports whether v is a valid value for k. If it is not, meant is the corrected value, or empty.
 func (k *key) correct(v value) (meant string, legal bool) {
 	if _, isCustom := k.kind.(custom); !isCustom {
 		prob := k.kind.read(v, nil)

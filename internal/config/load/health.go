@@ -49,8 +49,8 @@ func baseOf(own, base *table) *table {
 	return base
 }
 
-// decodeTarget reads the type of a check and its destination. Trackers cannot check through a
-// virtual address. The result good is false if the type is invalid, in which case the legal keys are unknown.
+// decodeTarget reads the type of a check and its destination. Trackers cannot check through a VIP. The result good is
+// false if the type is invalid, in which case the valid keys are unknown.
 func (l *loader) decodeTarget(c *table, owner checkOwner) (check config.Check, kind checkKind, good bool) {
 	typeName := c.choice("type", checkTypes())
 	kind = kindOfCheck(typeName.or(defaultCheckType))
@@ -169,8 +169,8 @@ func parseTarget(text string) (netip.Addr, problem) {
 	return address.Unmap(), problem{}
 }
 
-// canonicalChecks returns the checks in the form of the file: one table, or a sorted list,
-// because their order has no meaning.
+// canonicalChecks returns the checks in the form that the config uses: one table, or a sorted list, because their order
+// has no meaning.
 func canonicalChecks(checks []config.Check) any {
 	if len(checks) == 0 {
 		return nil

@@ -18,7 +18,7 @@ import (
 
 // kind is the type of a value.
 type kind interface {
-	// legal describes the legal values, for messages and the reference.
+	// legal describes the valid values, for messages and the reference.
 	legal() string
 	// read stores v through the pointer into, or returns what is wrong with v. If the pointer is nil,
 	// read only checks the value.
@@ -164,7 +164,7 @@ func (s span) read(v value, into any) problem {
 
 // parsed is the kind of a string that a function converts to a T.
 type parsed[T any] struct {
-	rule  string // describes the legal values
+	rule  string // describes the valid values
 	parse func(string) (T, problem)
 }
 
@@ -207,8 +207,8 @@ func (k group) read(v value, into any) problem {
 	return problem{}
 }
 
-// custom is the kind of a key that table.fill skips, because a decode function reads it. The string describes the
-// legal values.
+// custom is the kind of a key that table.fill skips, because a decode function reads it. The string describes the valid
+// values.
 type custom string
 
 func (k custom) legal() string { return string(k) }

@@ -6,8 +6,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/track"
 )
 
-// disableLeaderPreemption switches preemption off for the blocks that follow a leader, unless the file sets the
-// key. A former leader that restarts may claim to lead for some seconds, and writes to it would be lost.
+// disableLeaderPreemption switches preemption off for the blocks that follow a leader, unless the config sets the key.
+// A former leader that restarts may claim to lead for a few seconds, and writes to it would be lost.
 func (l *loader) disableLeaderPreemption() {
 	for i, b := range l.vrrp {
 		if !b.has("preempt") && l.config.FollowsLeader(b.VRRP) {

@@ -8,7 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 )
 
-// expectOnHost records that a director should have the interface or address in f.
+// expectOnHost records that a node should have the interface or address in f.
 func (l *loader) expectOnHost(f field[string], name, consequence string) {
 	if f.good && name != "" {
 		check := func(doc *document) { doc.warnIfMissing(f.place, name, consequence) }
@@ -16,7 +16,7 @@ func (l *loader) expectOnHost(f field[string], name, consequence string) {
 	}
 }
 
-// warnIfMissing warns if this host is a director, and lacks an interface or address.
+// warnIfMissing warns if this host is one of the nodes and lacks an interface or address.
 func (doc *document) warnIfMissing(at place, name, consequence string) {
 	interfacesKnown := doc.opt.Interfaces != nil && doc.listErr == nil // checkInterfaces reports the error
 	if !doc.isDirector || !interfacesKnown {
@@ -40,7 +40,7 @@ func (doc *document) warnIfMissing(at place, name, consequence string) {
 	}
 }
 
-// isUnknownAddress reports whether an address is neither a virtual address nor an address of this host.
+// isUnknownAddress reports whether an address is neither a VIP nor an address of this host.
 func (h *host) isUnknownAddress(address netip.Addr) bool {
 	same := func(a HostAddress) bool { return a.Prefix.Addr() == address }
 	return !h.vips[address] && !slices.ContainsFunc(h.addresses, same)

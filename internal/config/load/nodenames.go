@@ -70,8 +70,8 @@ func (doc *document) warnNodes() {
 // hasPriority reports whether this host has a priority in a block.
 func (doc *document) hasPriority(b *vrrpBlock) bool { return b.Priorities.For(doc.node) != 0 }
 
-// likelyDirector reports whether this host is on the network of a virtual router, and so probably one of its directors.
-// If the configuration has services, the host might be a real server instead, so the result is false.
+// likelyDirector reports whether this host is on the network of a virtual router, and so probably one of its nodes. If
+// the configuration has services, the host might be a real server instead, so the result is false.
 func (doc *document) likelyDirector(b *vrrpBlock) bool {
 	if len(doc.services) > 0 {
 		return false
@@ -89,9 +89,9 @@ func (doc *document) likelyDirector(b *vrrpBlock) bool {
 	return false
 }
 
-// warnParticipation warns if this host is on the network of the virtual addresses, but no priority names it. That is
-// no error, because a third host may check the file. It also warns if a priority that applies to all nodes is probably
-// meant for only one node.
+// warnParticipation warns if this host is on the network of the VIPs, but no priority names it. That is not an error,
+// because a third host may check the config. It also warns if a priority that applies to all nodes is probably meant
+// for only one node.
 func (doc *document) warnParticipation(names []string) {
 	for _, b := range doc.vrrp {
 		shared := b.Priorities.All
@@ -122,7 +122,7 @@ func (doc *document) warnParticipation(names []string) {
 	}
 }
 
-// warnName reports a name that is probably a misspelt form of another one.
+// warnName reports a name that is probably a misspelled form of another one.
 func (doc *document) warnName(name, meant, message string) {
 	if name == meant || !similarNames(name, meant) {
 		return

@@ -31,7 +31,7 @@ type Options struct {
 	KernelName func(ifname string) string
 	// IsDummy reports whether this host has a dummy interface with this name. Nil means that it has none.
 	IsDummy func(ifname string) bool
-	// Awaited reports whether a director may wait for a missing interface. If so, the missing interface is only a
+	// Awaited reports whether the node may wait for a missing interface. If so, the missing interface is only a
 	// warning. Nil makes every missing interface an error.
 	Awaited func(ifname string) bool
 	// Program returns an error if it is unsafe to run a program with these arguments as this
@@ -42,8 +42,8 @@ type Options struct {
 	Runnable func(program, user string) error
 	// Hostname returns this host's name. Nil means os.Hostname.
 	Hostname func() (string, error)
-	// RequireDirector makes it an error if this node cannot be a director. That is the case if no priority lists the
-	// node, or if one of its virtual routers needs an interface that is missing and not awaited.
+	// RequireDirector makes it an error if this host cannot be one of the nodes. That is the case if no priority lists
+	// it, or if one of its virtual routers needs an interface that is missing and not awaited.
 	RequireDirector bool
 	// Candidate is a file to check before it is installed. It is read in place of the file that the field As names,
 	// which need not exist yet.

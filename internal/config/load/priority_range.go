@@ -73,7 +73,7 @@ func notAboveFloor(c *config.Config, v config.VRRP) (nodes []string) {
 		if priority.Healthy > track.Floor {
 			continue
 		}
-		// If the file names no other node, that node has a file of its own, probably with the same trackers.
+		// If the config names no other node, that node has a config of its own, probably with the same trackers.
 		unnamedNodeDrops := len(named) == 1 && worst < 0
 		if slices.ContainsFunc(named, dropsBelowFloor) || unnamedNodeDrops {
 			nodes = append(nodes, node)

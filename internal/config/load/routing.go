@@ -214,7 +214,7 @@ func parseNetwork(value string) (netip.Prefix, problem) {
 
 func parseInterfaceName(value string) (string, problem) {
 	prob := checkInterface(value)
-	return value, problem{message: prob.message} // readOptions adds what is legal
+	return value, problem{message: prob.message} // readOptions fills in the legal field
 }
 
 func numberParser(low, high int) func(string) (int, problem) {

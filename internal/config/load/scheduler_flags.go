@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 )
 
-// schedulerFlags are the legal values of scheduler_flags. Each begins with the name of its scheduler.
+// schedulerFlags are the valid values of scheduler_flags. Each begins with the name of its scheduler.
 var schedulerFlags = oneOf{"sh-fallback", "sh-port", "mh-fallback", "mh-port"}
 
 var schedulerFlagsKey = key{

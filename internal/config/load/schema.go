@@ -24,7 +24,7 @@ type key struct {
 	// canonical form is derived from the field behind ptr.
 	value func(block any) any
 	// parts returns the value that Changes compares. It is set if the value has named parts, or if the canonical form
-	// differs from the form in the file.
+	// differs from the form in the config.
 	parts func(block any) any
 	traits
 	// help, sample, with and form make up the entry in the reference. If there is no preset, help may end with
@@ -257,7 +257,7 @@ func (schema) Wants(key string) syntax.Kind {
 	return 0
 }
 
-// Showable is false for an unknown key, which might be a misspelt key that holds a password.
+// Showable is false for an unknown key, which might be a misspelled key that holds a password.
 func (schema) Showable(key string) bool {
 	k := keyCalled(key)
 	known := k != nil || checkHeaderOf(key) != ""

@@ -167,8 +167,8 @@ func (c *collector) reveal(text string) (revealed string, known bool) {
 	return revealed, !unreadable
 }
 
-// checkSecrets reports secrets that this director needs and could not read. Without its password, a virtual router
-// would become a second master, so a missing password is an error. A node can start without the other secrets.
+// checkSecrets reports secrets that this node needs and could not read. Without its password, a virtual router would
+// become a second master, so a missing password is an error. A node can start without the other secrets.
 func (doc *document) checkSecrets() (found findings) {
 	if !doc.isDirector {
 		return nil

@@ -84,7 +84,7 @@ type severity uint8
 const (
 	severityError   severity = iota // the configuration cannot be used
 	severityFault                   // haldir check and a reload refuse the configuration, but a node starts with it
-	severityWarning                 // legal, but probably a mistake
+	severityWarning                 // valid, but probably a mistake
 )
 
 // finding is one problem and where it is.

@@ -145,7 +145,7 @@ func (t *table) finish() {
 	}
 }
 
-// misnamed reports whether the table probably has key under a misspelt name.
+// misnamed reports whether the table probably has key under a misspelled name.
 func (t *table) misnamed(key string) bool {
 	return slices.ContainsFunc(t.node.Children, func(n *syntax.Node) bool {
 		if slices.Contains(t.known, n.Key) {
@@ -235,7 +235,7 @@ func (t *table) tableNodes(key string) (nodes []*syntax.Node, ok bool) {
 	headerHint := func() string { return "[[" + v.node.Header() + "]] before each" }
 	switch {
 	case v.node.Origin == syntax.Implicit && t.misnamed(key):
-		return nil, false // finish reports the misspelt name of the parent
+		return nil, false // finish reports the misspelled name of the parent
 	case v.node.Kind == syntax.Table:
 		legal := headerHint() + " of them"
 		if strings.HasPrefix(v.sourceText(), "{") {
@@ -278,5 +278,5 @@ func (v value) below(n *syntax.Node) value {
 	return value{place: place{src: v.src, node: n}, found: v.found}
 }
 
-// hasUnknownKeys reports whether the table has keys that may be misspelt.
+// hasUnknownKeys reports whether the table has keys that may be misspelled.
 func (t *table) hasUnknownKeys() bool { return len(t.suggested) > 0 }

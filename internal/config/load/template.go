@@ -19,15 +19,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// host evaluates templates over this host's addresses. It omits the virtual ones, which would
-// change the result on the master.
+// host evaluates templates over this host's addresses. It omits the VIPs, which would change the result on the master.
 type host struct {
 	opt  Options
-	vips map[netip.Addr]bool // the virtual addresses of all blocks that have been read so far
+	vips map[netip.Addr]bool // the VIPs of all blocks that have been read so far
 
 	results map[string]string // results by template
 
-	// The results of Options.Addresses: all addresses, including virtual ones, and the error.
+	// The results of Options.Addresses: all addresses, including VIPs, and the error.
 	addresses []HostAddress
 	listErr   error
 }
@@ -129,7 +128,7 @@ func (h *host) evaluate(text string, use func(HostAddress) bool) (result string,
 	}, true
 }
 
-// ownAddresses lists the addresses of this host without the virtual ones.
+// ownAddresses lists the addresses of this host without the VIPs.
 func (h *host) ownAddresses() []HostAddress {
 	return slicesx.Filter(h.addresses, func(a HostAddress) bool {
 		return !h.vips[a.Prefix.Addr()]
@@ -167,11 +166,10 @@ func templateReason(err error) string {
 
 // expand runs text as a go-sockaddr template over addresses.
 //
-// template.ParseIfAddrs is not enough: it passes the addresses only as the dot. Functions such as
-// GetInterfaceIP would read the host again, including virtual addresses, and functions for the default
-// route would run the ip program. So expand replaces them with functions that use the given addresses and
-// the kernel's route table. The replacements are also stricter: an expression must match the whole interface name, and
-// they return all results, not only the first.
+// template.ParseIfAddrs is not enough: it passes the addresses only as the dot. Functions such as GetInterfaceIP would
+// read the host again, including VIPs, and functions for the default route would run the ip program. So expand replaces
+// them with functions that use the given addresses and the kernel's route table. The replacements are also stricter: an
+// expression must match the whole interface name, and they return all results, not only the first.
 //
 // The result literalText is the literal text of the template, outside its actions.
 func (h *host) expand(text string, addresses []HostAddress) (output, literalText string, err error) {
@@ -225,8 +223,8 @@ func resolve[T any](l *loader, f field[string], parse func(string) (T, problem))
 	return parsed, l.found.accept(f.place, prob)
 }
 
-// templateFuncs provides the template functions that replace those of go-sockaddr. They use the field all, which
-// holds the host's addresses without the virtual ones.
+// templateFuncs provides the template functions that replace those of go-sockaddr. They use the field all, which holds
+// the host's addresses without the VIPs.
 type templateFuncs struct {
 	host *host
 	all  sockaddr.IfAddrs

@@ -288,7 +288,7 @@ func (l *loader) decodeTrackGateway(t *table, b *trackBlock) {
 
 func (l *loader) decodeTrackService(t *table, b *trackBlock) {
 	f := t.name("service")
-	t.choice("below", []string{"quorum"}) // only checked, because it has just one legal value
+	t.choice("below", []string{"quorum"}) // only checked, because it has just one valid value
 	b.Kind = config.TrackService
 	b.Subject = f.value
 	b.subject = f.place

@@ -13,7 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 )
 
-// This file recognises common mistakes in trackers, and suggests corrections.
+// This file recognizes common mistakes in trackers and suggests corrections.
 
 // trackerLevelKeys returns the tracker keys that belong next to the key "check", not inside it.
 func trackerLevelKeys() []string {

@@ -235,8 +235,8 @@ func (b *vrrpBlock) checkGARP() {
 	})
 }
 
-// resolveVIPs sets the addresses of all blocks. Templates come last, because they ignore the other
-// virtual addresses.
+// resolveVIPs sets the addresses of all blocks. Templates come last, because they have to leave the other VIPs out of
+// this host's addresses.
 func (l *loader) resolveVIPs() {
 	for _, templatePass := range []bool{false, true} {
 		var vips []netip.Addr

@@ -158,8 +158,8 @@ func searchedProcess(words []string) string {
 	return ""
 }
 
-// warnAddresses warns of a virtual address that is the host's only address on the interface.
-// Only the address owner can send adverts from it.
+// warnAddresses warns of a VIP that is the host's only address on the interface. Only the address owner can send
+// adverts from it.
 func (doc *document) warnAddresses(b *vrrpBlock) {
 	if b.Priorities.For(doc.node) == track.Owner {
 		return
@@ -303,8 +303,8 @@ func (t *table) warnPlaceholders(f field[string]) {
 	}
 }
 
-// warnIgnoredFiles warns of files in the drop-in folder that look like configuration but are not read.
-// rank is their place in the order of the files.
+// warnIgnoredFiles warns of files in the drop-in directory that look like configuration but are not read. rank is their
+// place in the order of the files.
 func warnIgnoredFiles(path string, rank int) (warnings config.Diagnostics) {
 	if filepath.Base(Main(path)) != mainFile {
 		return nil

@@ -33,7 +33,7 @@ type sentAdvert struct {
 	vrrp.Datagram
 }
 
-// node is a director.
+// node is a simulated machine that runs haldir.
 type node struct {
 	name    string
 	running bool

@@ -25,7 +25,7 @@ const (
 	directorOnly = true
 )
 
-// Load reads the configuration, without requiring that this host is a director, or that haldir is running.
+// Load reads the config without requiring that this host is one of the nodes or that haldir is running.
 func (f File) Load() (*config.Config, error) {
 	options := f.Options(anyHost)
 	options.Ahead = true
@@ -68,7 +68,7 @@ func (f File) DirectorOptions(before *config.Config) load.Options {
 	return options
 }
 
-// Folder returns the folder of the configuration, which also contains the keys of the pair.
+// Folder returns the config's directory, which also contains the pair keys.
 func (f File) Folder() string { return filepath.Dir(load.Main(f.Path)) }
 
 // ownAddresses lists the addresses that templates can use: all addresses of this host, except for the temporary ones
