@@ -49,7 +49,7 @@ const (
 	OverrideMaintenance = "maintenance"
 )
 
-// OverrideRecord is an override with its subject, as directors save it and send it to each other.
+// OverrideRecord is an override together with what it applies to, in the form that nodes save and send to each other.
 type OverrideRecord struct {
 	Service string `json:"service"`
 	Real    string `json:"real"` // the real server's name in the configuration; for a maintenance, the node name

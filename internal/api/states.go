@@ -34,7 +34,7 @@ const (
 	PoolBelow PoolState = "below quorum"
 	// PoolSorry: the quorum is lost, and the sorry server gets the new connections.
 	PoolSorry PoolState = "sorry"
-	// PoolUnreached: the servers are up, but none of them answers at the virtual address.
+	// PoolUnreached: the servers are up, but none of them answers at the VIP.
 	PoolUnreached PoolState = "unreached"
 	// PoolPanic: so many servers are down that the checks are more likely to be wrong than the
 	// servers. Failing servers stay in the pool.

@@ -46,7 +46,7 @@ func Handler(node Node) http.Handler {
 			return api.EventsResult{}, err
 		}
 		request.Wait = 0       // do not hold a slot while waiting
-		request.Others = false // do not query other directors
+		request.Others = false // do not query other nodes
 		return node.Events(r.Context(), request)
 	}
 	checks := func(r *http.Request) (api.ChecksReport, error) {
@@ -107,7 +107,7 @@ func read[T any](
 				return
 			}
 			if err := slots.Acquire(r.Context(), 1); err != nil {
-				return // the request was cancelled
+				return // the request was canceled
 			}
 		}
 		result, err := get(r)
