@@ -12,8 +12,8 @@ type arrival struct {
 	ttl  int
 }
 
-// accepts reports whether a datagram could be from another director. It must come from Port, which no other user of
-// that host can have while the director runs. The function onLink reports whether no router is between this host and
+// accepts reports whether a datagram could be from another node. It must come from Port, which no other user of that
+// host can bind while the director process runs. The function onLink reports whether no router is between this host and
 // the sender.
 func accepts(paths []Path, a arrival, onLink func(Datagram) bool) bool {
 	if a.port != Port {

@@ -6,9 +6,8 @@ import (
 	"net/netip"
 )
 
-// Beacon signals that a director is running. It goes through the default gateway, so it arrives even if the switch
-// passes no packet between the directors. Only IPv4 has beacons: over IPv6, directors use addresses that no gateway
-// forwards.
+// Beacon signals that a node is running. It goes through the default gateway, so it arrives even if the switch passes
+// no packet between the nodes. Only IPv4 has beacons: over IPv6, nodes use addresses that no gateway forwards.
 type Beacon struct {
 	Node    string // the sender
 	Routers int    // the number of virtual routers for which the sender is master

@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// reservation keeps other users of this host from sending with the source port Port, by which directors recognise each
+// reservation keeps other users of this host from sending with the source port Port, by which nodes recognize each
 // other. The sockets of the interfaces are not enough: anyone could bind the port on another interface, and still send
 // through ours. So this socket has the port on all interfaces. Nothing reads it.
 type reservation struct {

@@ -31,7 +31,7 @@ const (
 	// minSignatureSize is the size of a signature without the tags of other runs, before base64.
 	minSignatureSize = macSize + numberSize + tagSize
 	// maxSigners is how many runs are remembered. The runs with the highest numbers stay. They are the live runs,
-	// because each director continues from the highest number that it has heard.
+	// because each node continues from the highest number that it has heard.
 	maxSigners       = 32
 	maxSignatureSize = minSignatureSize + tagSize*maxSigners
 	maxBase64Size    = (maxSignatureSize + 2) / 3 * 4 // four letters for three octets, rounded up
@@ -39,7 +39,7 @@ const (
 	maxSignature = len(signatureStart+signatureEnd) + maxBase64Size
 )
 
-// tag identifies a run of a director.
+// tag identifies one run of a node's director process.
 type tag [tagSize]byte
 
 // Proof is the result of verifying the signature of a datagram.
@@ -47,26 +47,26 @@ type Proof uint8
 
 // The proofs.
 const (
-	Unproven Proof = iota // the datagram has no valid signature, or its sender has not heard this director
-	Replayed              // the datagram was received before, or is this director's own
-	Live                  // a director with the key has just sent the datagram
+	Unproven Proof = iota // the datagram has no valid signature, or its sender has not heard this node
+	Replayed              // the datagram was received before, or is this node's own
+	Live                  // a node with the key has just sent the datagram
 )
 
-// Signer signs the datagrams of a director, and verifies those of the others. It is pure, and not safe for
-// concurrent use.
+// Signer signs this node's datagrams and verifies those of the other nodes. It is pure, and not safe for concurrent
+// use.
 type Signer struct {
-	self   tag           // of this director's run
+	self   tag           // of this director process's run
 	number uint64        // the highest sequence number sent or heard
 	heard  map[tag]batch // the latest batch of each other run
 }
 
-// batch describes the latest batch of datagrams from another director.
+// batch describes the latest batch of datagrams from another node.
 type batch struct {
 	number uint64
 	at     time.Time // when its first datagram arrived
 }
 
-// NewSigner returns the signer of the director with this run.
+// NewSigner returns a signer for one run of the director process (see Message.RunID).
 func NewSigner(run string) *Signer {
 	sum := sha256.Sum256([]byte(run))
 	return &Signer{self: tag(sum[:tagSize]), heard: make(map[tag]batch)}
@@ -92,7 +92,7 @@ func (s *Signer) Sign(now time.Time, key []byte, datagrams [][]byte) (signed [][
 }
 
 // Verify returns a datagram without its signature, and what the signature proves. The result answer is true if the
-// sender and this director must hear each other again before their datagrams count as Live in both directions.
+// sender and this node must hear each other again before their datagrams count as Live in both directions.
 func (s *Signer) Verify(now time.Time, keys [][]byte, datagram []byte) (unsigned []byte, proof Proof, answer bool) {
 	signature, unsigned := cutSignature(datagram)
 	if len(signature) < minSignatureSize {

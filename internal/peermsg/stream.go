@@ -11,7 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
-// Streams opens connections between directors with the same key, for data that does not fit into datagrams.
+// Streams opens connections between nodes with the same pair key, for data that does not fit into datagrams.
 type Streams interface {
 	Listen() (net.Listener, error)
 	Dial(ctx context.Context, ifname string, to netip.Addr) (net.Conn, error)
@@ -31,11 +31,11 @@ func (TCP) Dial(ctx context.Context, ifname string, to netip.Addr) (net.Conn, er
 	return dialer.DialContext(ctx, "tcp", address.String())
 }
 
-// AlertNoKey is the TLS alert (internal_error) of a director that answers, but has no key. crypto/tls sends it if
+// AlertNoKey is the TLS alert (internal_error) of a node that answers, but has no key. crypto/tls sends it if
 // GetConfigForClient fails.
 const AlertNoKey = 80
 
-// TLS returns the configuration for both sides of a connection between directors with the same key.
+// TLS returns the configuration for both sides of a connection between nodes with the same pair key.
 func TLS(keys []secret.Key) (*tls.Config, error) {
 	return secret.TLS("requests between directors", keys...)
 }

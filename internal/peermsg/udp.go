@@ -139,15 +139,14 @@ type Datagram struct {
 	Watched   bool // it arrived on an interface whose Path is Watched
 }
 
-// Path is a way to the other directors: the multicast group of VRRP on an interface, or the addresses of unicast
-// peers.
+// Path is a way to the other nodes: the multicast group of VRRP on an interface, or the addresses of unicast peers.
 type Path struct {
 	Interface string
 	IPv6      bool
 	Peers     []netip.Addr // empty for multicast
 	MinTTL    uint8        // the lowest TTL that is accepted from Peers
-	// Watched is true for an interface that has virtual addresses, but no adverts. Its datagrams only show that the
-	// directors hear each other there. They are sent only if the interface has another address than those in Virtual.
+	// Watched is true for an interface that has VIPs but no adverts. Its datagrams only show that the nodes hear each
+	// other there. They are sent only if the interface has an address other than those in Virtual.
 	Watched bool
 	Virtual []netip.Addr
 }
@@ -157,7 +156,7 @@ func (p Path) Equal(q Path) bool {
 	return p.link() == q.link() && p.Watched == q.Watched && slices.Equal(p.Peers, q.Peers)
 }
 
-// Link carries datagrams between directors.
+// Link carries datagrams between nodes.
 type Link interface {
 	// Send sends datagrams on all paths. It does not block: it replaces datagrams that are not sent yet.
 	// Datagrams may be lost.

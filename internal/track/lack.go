@@ -16,8 +16,7 @@ import (
 //     role would otherwise move back and forth.
 //   - A single node stays master, and serves what it can.
 //
-// Messages between directors also report what a host lacks, but never affect a priority, because any host can
-// forge them.
+// Messages between nodes also report what a host lacks, but never affect a priority, because any host can forge them.
 
 // flapTime limits flapping. If a Lack returns within flapTime, it keeps counting until it has been gone for flapTime.
 // So the role does not follow an interface that appears and disappears again and again.
@@ -29,8 +28,8 @@ type Lack struct {
 	What string `json:"what"` // as in "eth1 does not exist"
 	// Subject is the interface, address, service or part of the kernel that it concerns.
 	Subject string `json:"subject,omitempty"`
-	// Address is the first virtual address that the host cannot hold because of this lack. It is zero if the lack
-	// concerns the services.
+	// Address is the first VIP that the host cannot hold because of this lack. It is zero if the lack concerns the
+	// services.
 	Address netip.Addr `json:"address,omitzero"`
 	// Tried is true if the lack was found only by trying to serve. Then only another attempt can show that the lack has
 	// ended.

@@ -10,11 +10,11 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 )
 
-// ReasonSilent means that no station in the segment has the address.
+// ReasonSilent means that no host on the segment has the address.
 const ReasonSilent healthcheck.Reason = "no answer"
 
-// Neighbour passes if a station in the segment answers for the target's address, by ARP or
-// IPv6 neighbour discovery. This host needs no address there, and no route.
+// Neighbour passes if a host on the segment answers for the target's address, by ARP or IPv6 neighbor discovery. This
+// host needs no address there, and no route.
 type Neighbour struct {
 	Interface string `json:"interface"`
 }

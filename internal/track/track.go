@@ -1,6 +1,5 @@
-// Package track derives the priority and eligibility of a virtual router from its trackers.
-// It also debounces links, and implements the checks of a process, a neighbour and a number
-// in a file.
+// Package track derives the priority and eligibility of a virtual router from its trackers. It also debounces links,
+// and implements the checks of a process, a neighbor and a number in a file.
 //
 // It observes nothing itself: the director passes in the states of links, pools and health checks, and the checker
 // process runs this package's checks.
