@@ -15,10 +15,10 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// hearingTimeout is the time within which a new director process hears the other directors.
+// hearingTimeout is how long a new director process may need to hear from the other nodes.
 const hearingTimeout = 5 * time.Second
 
-// directorStatus returns the latest status of another director, unless that director is silent.
+// directorStatus returns the latest status of another node, unless that node is silent.
 func directorStatus(s api.Status, name string) (found api.DirectorStatus, heard bool) {
 	for _, d := range s.Directors {
 		if d.Node != name || d.Silent {
@@ -39,7 +39,7 @@ func routerStatus(s api.Status, name string) (api.RouterStatus, bool) {
 // Disturbance describes an event that is not part of the drill but invalidates the measurement. It returns an empty
 // string if there was none.
 func Disturbance(before, now api.Status) string {
-	// A new director process may not have heard the other directors yet.
+	// A new director process may not have heard from the other nodes yet.
 	begun := now.Process(supervisor.Director).Since
 	sameProcess := before.Process(supervisor.Director).Since.Equal(begun)
 	justStarted := now.At.Sub(begun) < hearingTimeout
@@ -105,8 +105,8 @@ func (d *Drill) otherFault(run *runState, all []api.OtherEvents) string {
 	return ""
 }
 
-// nearStep reports whether the fault started or ended at about this time. If two directors share a cable, the other
-// director's link goes down together with this node's link.
+// nearStep reports whether the fault started or ended at about this time. If two nodes share a cable, the other node's
+// link goes down together with this node's link.
 func (run *runState) nearStep(at time.Time) bool {
 	const about = 2 * time.Second
 	return slices.ContainsFunc(run.moments, func(m Moment) bool {

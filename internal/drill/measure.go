@@ -99,7 +99,7 @@ func (d *Drill) finishMeasuring(run *runState) {
 	run.disturbed = cmp.Or(run.disturbed, d.otherFault(run, run.events))
 }
 
-// events returns the events of this node, and those of the other directors that answer.
+// events returns the events of this node and of the other nodes that answer.
 func (d *Drill) events(ctx context.Context, since time.Time) []api.OtherEvents {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()

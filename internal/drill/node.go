@@ -18,7 +18,7 @@ type Node struct {
 	RunDir string
 	// StateDir contains the reports.
 	StateDir string
-	// Vanish stops the host of a killed node from answering at the virtual addresses, and tells no other node.
+	// Vanish stops the host of a killed node from answering at the VIPs, without telling the other nodes.
 	Vanish func(ctx context.Context, runDir string) error
 
 	// startLock prevents a killed node from starting. It is nil if this process did not kill the node.

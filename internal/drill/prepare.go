@@ -143,7 +143,8 @@ func timersOf(cfg *config.Config, elections []simulate.Outcome) Timers {
 		timers.Preempts[o.VRRP] = !o.FirstStays
 		timers.Stays[o.VRRP] = o.FirstStays || o.Winner != cfg.Node
 	}
-	// Without services, clients connect to a program on the directors, which do not share connections.
+	// Without services, clients connect to a program on the node itself, and the other node can't continue those
+	// connections.
 	stateful := slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return !s.Stateless })
 	lacksSync := stateful && cfg.Sync == nil
 	timers.Forgets = len(cfg.Services) == 0 || lacksSync
@@ -176,7 +177,7 @@ func probeOptions(cfg *config.Config, r Request) (o probe.Options, untested []st
 	return o, untested, err
 }
 
-// exampleURL returns the URL of a web server at the first virtual address.
+// exampleURL returns the URL of a web server at the first VIP.
 func exampleURL(cfg *config.Config) string {
 	for _, v := range cfg.VRRP {
 		for _, p := range v.Addresses {

@@ -56,9 +56,9 @@ type runState struct {
 	began, ended  time.Time                       // of the whole drill; ended is zero until then
 	before, after api.Status                      // of this node; after is zero if it could not be read after the fault
 	moments       []Moment                        // the steps of the guard
-	events        []api.OtherEvents               // of all directors
+	events        []api.OtherEvents               // of all nodes
 	stopCapture   func() ([]report.Moment, error) // stops the packet listener; may be nil
-	captured      []report.Moment                 // packets of the directors
+	captured      []report.Moment                 // packets that the nodes sent
 	// answered counts the good answers that the probe had got by the time lastGood.
 	answered uint64
 	lastGood time.Time
@@ -73,7 +73,7 @@ type runState struct {
 const (
 	// pollInterval is the interval between two checks of this node's state.
 	pollInterval = 200 * time.Millisecond
-	// answerTimeout is how long a director may take to answer.
+	// answerTimeout is how long a director process may take to answer.
 	answerTimeout = 5 * time.Second
 	// unservedMargin is a margin on top of Timers.Crash. If clients get no good answer for longer than that sum, the
 	// fault is ended early.
@@ -142,7 +142,7 @@ func (d *Drill) begin(ctx context.Context, run *runState, lock *os.File) error {
 	if err := d.Keep(unfinished); err != nil {
 		return err
 	}
-	// The drill does not depend on the packets of the directors, so ignore an error.
+	// The drill does not depend on the captured packets, so ignore an error.
 	run.stopCapture, _ = wire.ListenAll(wire.Segments(run.before))
 	run.record.Report = unfinished.ID
 	run.record.Began = time.Now()
@@ -273,7 +273,7 @@ func (d *Drill) outage(run *runState) time.Duration {
 	return time.Since(run.lastGood)
 }
 
-// rescueClients takes the addresses back if clients have not followed them, whatever preempt and preempt_delay say.
+// rescueClients takes the VIPs back if clients have not followed them, whatever preempt and preempt_delay say.
 func (d *Drill) rescueClients(run *runState) {
 	lostRole := d.Fault.Silences && d.Plan.Master
 	if !lostRole || d.outage(run) <= d.Timers.Crash+time.Second {
@@ -322,8 +322,8 @@ func (d *Drill) awaitRecovery(run *runState) {
 		} else {
 			run.unrestored = err.Error()
 		}
-		// Do not wait for the end of an unrelated failure, such as the death of the other director. All effects of the fault
-		// are over after the time that this node needs to become master again.
+		// Do not wait for the end of an unrelated failure, such as the death of the other node. All effects of the
+		// fault are over after the time that this node needs to become master again.
 		effectsOver := time.Since(begun) > d.Timers.Return+hearingTimeout
 		failedOtherwise := hasStatus && effectsOver && d.hasUnrelatedFailure(run, s)
 		rolesRestored := hasStatus && len(rolesNotRestored(d.Plan, run.before, s)) == 0
@@ -388,7 +388,8 @@ func (n *Node) Restore(ctx context.Context) (Record, error) {
 	return r, err
 }
 
-// Recover takes the lock and calls Restore. It retries for a while, because the director might still be starting.
+// Recover takes the lock and calls Restore. It retries for a while, because the director process might still be
+// starting.
 func (n *Node) Recover(ctx context.Context) (Record, error) {
 	lock, err := n.lock()
 	if err != nil {

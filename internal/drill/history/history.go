@@ -1,4 +1,4 @@
-// Package history stores the reports of a node's drills, and the acknowledgements of failed drills.
+// Package history stores the reports of a node's drills, and the acknowledgments of failed drills.
 package history
 
 import (

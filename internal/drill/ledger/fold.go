@@ -163,7 +163,7 @@ func (l *Ledger) endEpisode() {
 }
 
 // Reports books all open requests, counting pending ones as lost, and returns the report of every phase. The ledger
-// must not be used afterwards.
+// must not be used afterward.
 func (l *Ledger) Reports() []Report {
 	const afterAllTimeouts = math.MaxInt64
 	l.settle(afterAllTimeouts)

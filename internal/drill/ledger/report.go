@@ -109,14 +109,14 @@ type Episode struct {
 	Open     bool   `json:"open,omitempty"`
 }
 
-// Spread summarises durations.
+// Spread summarizes durations.
 type Spread struct {
 	Median time.Duration `json:"median_ns"`
 	P99    time.Duration `json:"p99_ns"`
 	Max    time.Duration `json:"max_ns"`
 }
 
-// spreadOf summarises durations. It sorts its argument.
+// spreadOf summarizes durations. It sorts its argument.
 func spreadOf(all []time.Duration) Spread {
 	n := len(all)
 	if n == 0 {

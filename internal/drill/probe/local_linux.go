@@ -19,7 +19,7 @@ const (
 	pollInterval       = 10 * time.Millisecond
 )
 
-// On returns a probe that sends from this process. On a director, s lists the addresses that the machine may take over.
+// On returns a probe that sends from this process. On a node, s lists the VIPs that it may take over.
 func On(s Standby) Prober { return newLocal(s) }
 
 func newLocal(s Standby) *local { return &local{standby: s, maxDelay: defaultMaxDelay} }
@@ -126,8 +126,8 @@ func (l *local) awaitReady(ctx context.Context) error {
 	return nil
 }
 
-// BeforeReturn implements Prober. A director opens no connections to an address that it has taken over, because they
-// would not leave its machine.
+// BeforeReturn implements Prober. A probe on a node opens no connections to a VIP that the node has taken over, because
+// they would never leave the machine.
 func (l *local) BeforeReturn() {
 	if l.returning != nil {
 		return

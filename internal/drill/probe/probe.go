@@ -25,7 +25,7 @@ type Prober interface {
 	Stop(ctx context.Context) (report.Clients, []report.Clock, error)
 }
 
-// Progress summarises the results so far.
+// Progress summarizes the results so far.
 type Progress struct {
 	Sent     uint64 `json:"sent"`
 	Answered uint64 `json:"answered"`

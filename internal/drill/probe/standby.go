@@ -6,11 +6,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 )
 
-// Standby maps the virtual addresses that this machine may take over to their interfaces. It is empty except on
-// directors.
+// Standby maps the VIPs that this machine may take over to their interfaces. It is empty unless the machine is a node.
 type Standby map[netip.Addr]string
 
-// StandbyOf returns the Standby of a director with this status.
+// StandbyOf returns the Standby of the node with this status.
 func StandbyOf(s api.Status) Standby {
 	all := make(Standby)
 	for _, r := range s.Routers {

@@ -8,9 +8,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
-// accept makes the kernel accept packets from the virtual addresses even while this machine holds them, because real
-// servers might answer clients directly from these addresses. It returns a function that restores the kernel
-// parameters.
+// accept makes the kernel accept packets from the VIPs even while this machine holds them, because real servers might
+// answer clients directly from these addresses. It returns a function that restores the kernel parameters.
 func (s Standby) accept(targets []Target) (restore func() error, err error) {
 	var changed []string
 	restore = sync.OnceValue(func() (err error) {

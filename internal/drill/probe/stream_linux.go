@@ -53,7 +53,7 @@ type stream struct {
 	sources []netip.Addr // used in turn
 	to      unix.Sockaddr
 	request []byte
-	// standby is set if this machine may take over the target's address. The stream then keeps its own source address.
+	// standby is set if this machine may take over the target's VIP. The stream then keeps its own source address.
 	standby bool
 	ledger  *ledger.Ledger // for live results; may be nil
 

@@ -29,7 +29,7 @@ import (
 type Visit struct {
 	Drill netip.AddrPort
 	Key   Key
-	// Standby is set if this probe runs on the other director.
+	// Standby is set if this probe runs on the other node.
 	Standby Standby
 	// Say prints a line of progress.
 	Say func(format string, args ...any)

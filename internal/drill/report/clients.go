@@ -16,7 +16,7 @@ type Clients struct {
 	Streams []Stream `json:"streams"`
 	// Steps counts the connections that were opened for later steps. Each Stream has those from before the fault.
 	Steps []Step `json:"steps,omitempty"`
-	// OnDirector is set if the probe ran on a node that may take over one of the probed addresses.
+	// OnDirector is set if the probe ran on a node that may take over one of the probed VIPs.
 	OnDirector bool `json:"on_director,omitempty"`
 	// Blind lists the times in which the probe could not measure, because its process was delayed or its own network
 	// failed. Requests that fail in these times do not count.

@@ -3,7 +3,7 @@ package report
 // Demo is what a part of the demonstration adds to its report.
 type Demo struct {
 	Part    string // a short name
-	InGuest bool   // the figures are those of an emulated guest
+	InGuest bool   // the figures were measured in an emulated VM
 	Scenes  []Scene
 }
 
@@ -26,7 +26,7 @@ func (d Demo) Outcome() string {
 type Scene struct {
 	Title  string
 	Story  string // continues the title
-	Status string // the first line of haldir status afterwards
+	Status string // the first line of haldir status afterward
 	Lost   string // requests
 	Within string // the outage in which they were lost
 	Broken string // downloads

@@ -24,7 +24,7 @@ type Report struct {
 	// From is when the drill began, and To is when the pair had recovered.
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
-	// Node is the director that the drill ran on.
+	// Node is the node that the drill ran on.
 	Node  string `json:"node"`
 	Fault Fault  `json:"fault"`
 	// Announced is what the plan predicted for clients.
@@ -35,10 +35,10 @@ type Report struct {
 	// Reason explains the result.
 	Reason string `json:"reason"`
 
-	// Interrupted describes an unrelated event that disturbed the drill, such as the failure of another director.
+	// Interrupted describes an unrelated event that disturbed the drill, such as the failure of another node.
 	Interrupted string `json:"interrupted,omitempty"`
 
-	// Before and After are the state of each director.
+	// Before and After are the state of each node.
 	Before []State `json:"before"`
 	After  []State `json:"after"`
 	// Clients holds the measurements of the probe, if there was one.
@@ -91,7 +91,7 @@ type Budget struct {
 	MaxLost   uint64           `json:"max_lost"` // requests without a good answer
 }
 
-// State is the state of the pair according to one director.
+// State is the state of the pair according to one node.
 type State struct {
 	Node string `json:"node"`
 	// Well is set if the pair is healthy.
@@ -100,7 +100,7 @@ type State struct {
 	Problems []string `json:"problems,omitempty"`
 }
 
-// StateOf returns the state of the pair according to the director with this status.
+// StateOf returns the state of the pair according to the node with this status.
 func StateOf(s api.Status) State {
 	return State{Node: s.Node, Well: s.Pair.Well(), Verdict: s.Pair.Text, Problems: s.Problems}
 }
@@ -113,10 +113,10 @@ const (
 	Request      Kind = "request"      // requests start to fail, or succeed again
 	Advert       Kind = "advert"       // sent or received
 	Role         Kind = "role"         // the state of a virtual router at the beginning, or a change to the state To
-	Announcement Kind = "announcement" // of a virtual address, by ARP or neighbour discovery
+	Announcement Kind = "announcement" // of a VIP, by ARP or neighbor discovery
 	IPVS         Kind = "ipvs"         // a change of the kernel's table
 	Notification Kind = "notification" // a hook was run
-	Other        Kind = "other"        // another event of a director
+	Other        Kind = "other"        // another event on a node
 	Injected     Kind = "fault"        // the fault began
 	Restored     Kind = "restored"     // the fault ended
 )
@@ -143,7 +143,7 @@ type Clock struct {
 	Error api.Milliseconds `json:"error_ms"`
 }
 
-// Figures summarises a drill for comparison with others.
+// Figures summarizes a drill for comparison with others.
 type Figures struct {
 	ID     string           `json:"id"`
 	At     time.Time        `json:"at"`
