@@ -13,7 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// Path is where packets between directors pass the firewall of this host.
+// Path is where packets between nodes pass the firewall of this host.
 type Path struct {
 	Interface string
 	IPv6      bool
@@ -99,7 +99,7 @@ func (b Blocker) hasCommand(m Match) bool {
 // Messages matches the status messages between the nodes, and the commands that use the pair key.
 func Messages() []Match { return []Match{toDirectors("udp"), toDirectors("tcp")} }
 
-// toDirectors matches the packets to the port on which directors talk to each other.
+// toDirectors matches the packets to the port on which nodes talk to each other.
 func toDirectors(protocol string) Match {
 	m := ToPort(protocol, peermsg.Port)
 	m.UFW = fmt.Sprintf("to any port %d", peermsg.Port) // one rule for both protocols

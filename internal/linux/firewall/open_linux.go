@@ -17,9 +17,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 )
 
-// HowToOpen returns a command line that makes the firewall of this host accept the directors' traffic on these paths:
-// adverts, messages, and the connections between directors that have a pair key. The command line uses the program that
-// manages the rules, which HowToOpen recognises by the chain names. The result is empty if nothing drops packets on the
+// HowToOpen returns a command line that makes the firewall of this host accept the nodes' traffic on these paths:
+// adverts, messages, and the connections between nodes that have a pair key. The command line uses the program that
+// manages the rules, which HowToOpen recognizes by the chain names. The result is empty if nothing drops packets on the
 // paths. HowToOpen does not follow packets through the rules, so the rules might already accept this traffic.
 func HowToOpen(ctx context.Context, paths ...Path) (string, error) {
 	rules, err := ReadRules(ctx)

@@ -1,6 +1,5 @@
-// Package fwmark makes nftables set firewall marks on packets to virtual addresses, so that a
-// single IPVS service receives them all. It replaces one nftables table of each family in one
-// transaction, and changes no other table.
+// Package fwmark makes nftables set firewall marks on packets to VIPs, so that a single IPVS service receives them all.
+// It replaces one nftables table of each family in one transaction, and changes no other table.
 package fwmark
 
 import (

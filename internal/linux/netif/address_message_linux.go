@@ -106,8 +106,7 @@ func newAddress(link Link, prefix netip.Prefix, attrs Attributes, tag addressTag
 	scope := unix.RT_SCOPE_UNIVERSE
 	flags := 0
 	broadcast := attrs.Broadcast
-	// A virtual address on lo or on a tunnel must not become the source of this host's own
-	// traffic.
+	// A VIP on lo or on a tunnel must not become the source of this host's own traffic.
 	hidden := link.Loopback || (link.NoARP && prefix.IsSingleIP())
 	if hidden {
 		scope = unix.RT_SCOPE_HOST

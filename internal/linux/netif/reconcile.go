@@ -233,7 +233,7 @@ func (c *Change) removeOne(held heldAddress, kept []heldAddress) (err error) {
 }
 
 // checkTags removes new addresses whose tag the kernel did not store, because haldir could not
-// recognise them later.
+// recognize them later.
 func (c *Change) checkTags() {
 	added := make(map[Address]bool, len(c.added))
 	for _, addr := range c.added {

@@ -8,7 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// HowToRemove returns the step with which an operator removes a virtual address, and keeps the host reachable. It is
+// HowToRemove returns the step that an operator can take to remove a VIP while keeping the host reachable. It is
 // usually a command line. The parameter all lists the addresses of the host.
 func HowToRemove(a Address, all []PresentAddress) string {
 	addr := a.Prefix.Addr()

@@ -74,7 +74,7 @@ func (u undo) adaptToHost(record *undoRecord, want []Sysctl) ([]Sysctl, error) {
 
 // applicable returns the wanted sysctls, except those of missing interfaces.
 func (u undo) applicable(want []Sysctl) ([]Sysctl, error) {
-	present := map[string][]string{} // interfaces by folder
+	present := map[string][]string{} // interfaces by directory
 	var out []Sysctl
 	for _, s := range want {
 		dir := path.Dir(s.Path) // such as net/ipv4/conf/eth0

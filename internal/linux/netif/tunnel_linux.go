@@ -57,7 +57,7 @@ func tunnelOf(link netlink.Link) Tunnel {
 	return t
 }
 
-// EnsureTunnel makes a device decapsulate packets from any sender. Afterwards the device exists, is up, does not use
+// EnsureTunnel makes a device decapsulate packets from any sender. Afterward, the device exists, is up, does not use
 // ARP, and accepts both IP families if it can. A nonzero mtu becomes its MTU. The name must be listed in TunnelDevices,
 // because for each type the kernel allows only one device that accepts any sender.
 //

@@ -61,7 +61,7 @@ func (l VirtualLink) String() string {
 
 func (l VirtualLink) dummy() bool { return l.Parent == "" }
 
-// Director changes the virtual interfaces, routes and rules of a director.
+// Director changes the virtual interfaces, routes and rules of a node.
 type Director struct {
 	virtualKernel
 	routingKernel
@@ -377,7 +377,7 @@ func (d Director) parameters(want VirtualLink) ([]Sysctl, error) {
 }
 
 // VirtualParentSysctls returns the sysctls for the parent of an IPv4 virtual link. They keep the parent from sending
-// ARP packets for the virtual addresses. Such packets would announce the parent's MAC address.
+// ARP packets for the VIPs. Such packets would announce the parent's MAC address.
 func VirtualParentSysctls(parent string) []Sysctl {
 	return []Sysctl{
 		{"net/ipv4/conf/" + parent + "/arp_ignore", "1"},

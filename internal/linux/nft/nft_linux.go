@@ -70,7 +70,7 @@ func generation() (uint32, error) {
 	return s.generation()
 }
 
-// Remove adds the removal of a table to the next transaction of conn. To replace the table, add it again afterwards.
+// Remove adds the removal of a table to the next transaction of conn. To replace the table, add it again afterward.
 func Remove(conn *nftables.Conn, table *nftables.Table) {
 	conn.AddTable(table) // deleting a missing table would fail
 	conn.DelTable(table)

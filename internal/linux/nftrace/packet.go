@@ -17,19 +17,19 @@ const (
 
 	icmpChecksumAt = 2
 
-	solicitation = 135 // the ICMPv6 type of a neighbour solicitation
-	maxHops      = 255 // the TTL that VRRP and neighbour discovery require
+	solicitation = 135 // the ICMPv6 type of a neighbor solicitation
+	maxHops      = 255 // the TTL that VRRP and neighbor discovery require
 )
 
 var partFlags = map[Part]byte{First: flagSYN, Answer: flagSYN | flagACK, Later: flagACK, End: flagFIN | flagACK}
 
 // encode returns the packet's Ethernet type and its bytes. The number identifies the packet in a trace; see numberOf.
-// The sequence lets our rules recognise it: all IP packets except ICMP contain it 8 octets after the IP header, and
+// The sequence lets our rules recognize it: all IP packets except ICMP contain it 8 octets after the IP header, and
 // TCP segments also contain it 4 octets after the IP header.
 func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte) {
 	id := uint16(number + 1) // the kernel would replace an IP identification of zero
 	if p.Protocol == 0 {     // ARP
-		// The number is in the MAC address of the sender. No neighbour learns that MAC address, because the request
+		// The number is in the MAC address of the sender. No neighbor learns that MAC address, because the request
 		// lacks the sender's IP address.
 		request := []byte{0, 1, 8, 0, 6, 4, 0, 1} // for IPv4 over Ethernet
 		senderMAC := binary.BigEndian.AppendUint16([]byte{2, 0, 0, 0}, id)
@@ -108,7 +108,7 @@ func (p Packet) payload(sequence uint32) (b []byte, checksumAt int) {
 	switch p.Protocol {
 	case rawip.TCP:
 		b = binary.BigEndian.AppendUint32(b, sequence)
-		b = binary.BigEndian.AppendUint32(b, sequence) // as the acknowledgement number
+		b = binary.BigEndian.AppendUint32(b, sequence) // as the acknowledgment number
 		b = append(b, tcpHeaderWords, partFlags[p.Part])
 		b = binary.BigEndian.AppendUint16(b, 1024) // the window
 		b = append(b, 0, 0, 0, 0)                  // the checksum and the urgent pointer

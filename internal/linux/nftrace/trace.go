@@ -1,5 +1,5 @@
 // Package nftrace asks the kernel which rules of nftables decide on a packet. It traces test packets, which
-// never leave this host, and the packets that the directors send one another.
+// never leave this host, and the packets that the nodes send one another.
 package nftrace
 
 import (
@@ -19,7 +19,7 @@ type Packet struct {
 	// Next is the next hop of a sent packet, if that differs from its destination, as with DR.
 	Next                netip.Addr
 	Source, Destination netip.AddrPort
-	Protocol            uint8 // the IP protocol; zero means an ARP request, and ICMPv6 means a neighbour solicitation
+	Protocol            uint8 // the IP protocol; zero means an ARP request, and ICMPv6 means a neighbor solicitation
 	Part                Part
 	Tracking            Tracking
 }
@@ -56,7 +56,7 @@ func (t Tracking) HasEntry() bool { return t == HalfOpen || t == Established }
 
 // Trace is the path of a packet through the rules.
 type Trace struct {
-	// Test is the number of the test packet, beginning with zero; -1 for a packet between directors.
+	// Test is the number of the test packet, beginning with zero; -1 for a packet between nodes.
 	Test int
 	// In and Out are the indexes of the interfaces at the first hook.
 	In, Out            int
@@ -88,7 +88,7 @@ func (s Step) String() string {
 }
 
 // tableName is the name of our tables. The prefixes of our chains show whether a packet is a test packet or
-// a packet between directors, and whether it has passed all rules.
+// a packet between nodes, and whether it has passed all rules.
 const (
 	tableName       = "haldir-doctor"
 	testPrefix      = "test-"

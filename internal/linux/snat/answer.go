@@ -15,7 +15,7 @@ const (
 )
 
 // Answers reports whether this host can connect to a TCP service that forwards by NAT. On a real server of that
-// service, this shows that the director replaces the source: otherwise this server, or its neighbour, would reply
+// service, this shows that the director replaces the source: otherwise this server, or its neighbor, would reply
 // directly.
 func Answers(ctx context.Context, service netip.AddrPort) bool {
 	dialer := net.Dialer{Timeout: connectTimeout}
@@ -28,7 +28,7 @@ func Answers(ctx context.Context, service netip.AddrPort) bool {
 		source := local.Addr().Unmap()
 		_ = conn.Close()
 		if source == service.Addr() {
-			return false // this host has the virtual address, so the connection did not leave it
+			return false // this host holds the VIP, so the connection did not leave it
 		}
 	}
 	return true

@@ -8,7 +8,7 @@ import "net/netip"
 // TableName is the name of our tables in the families ip and ip6.
 const TableName = "haldir-snat"
 
-// Rule replaces the source of the connections to a range of virtual addresses and ports.
+// Rule replaces the source of the connections to a range of VIPs and ports.
 type Rule struct {
 	Protocol uint8      // IP protocol number
 	From, To netip.Addr // inclusive, of the family of Source

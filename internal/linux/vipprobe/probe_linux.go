@@ -29,9 +29,9 @@ const (
 	snapLength = 128
 )
 
-// probeServer sends SYNs to a real server, addressed to the server's own address and to a virtual address, and waits
-// for the replies. It reads the replies with a packet socket, because the kernel of a director that has the virtual
-// address drops packets with that source.
+// probeServer sends SYNs to a real server, addressed to the server's own address and to a VIP, and waits for the
+// replies. It reads the replies with a packet socket, because the kernel of a director that holds the VIP drops packets
+// with that source.
 func probeServer(ctx context.Context, way Way, virtual, real netip.AddrPort, now time.Time) (replies, error) {
 	if virtual.Addr().Is6() != real.Addr().Is6() {
 		return replies{}, errNotApplicable
@@ -71,7 +71,7 @@ type probe struct {
 	tunnel        net.Conn         // sends encapsulated packets to the server; nil for DR
 	header        []byte           // the GRE or GUE header before each packet in the tunnel; nil for IPIP and DR
 	mac           net.HardwareAddr // of the server, or of the router in front of it; nil until the server replies
-	forwarded     int              // the number of SYNs that were sent to the virtual address
+	forwarded     int              // the number of SYNs that were sent to the VIP
 	replies       replies
 }
 
