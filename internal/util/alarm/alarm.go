@@ -13,7 +13,7 @@ type Timer interface {
 	// C receives a value when the timer fires, never too early. After Set, it might still receive one value for the
 	// previous time.
 	C() <-chan time.Time
-	// Stop ends the timer. It must not be used afterwards.
+	// Stop ends the timer. It must not be used afterward.
 	Stop()
 }
 

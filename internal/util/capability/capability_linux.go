@@ -67,7 +67,7 @@ func Confine(keep Set) error {
 	}
 	t.Inheritable &= keep
 	if t.Effective.Has(unix.CAP_SETPCAP) {
-		limitBoundingSet(keep) // this thread keeps its rights, which it may need to open the program
+		limitBoundingSet(keep) // this thread keeps its capabilities, which it may need to open the program
 	} else {
 		t.Effective &= keep
 		t.Permitted &= keep

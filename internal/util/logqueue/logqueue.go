@@ -57,7 +57,7 @@ func (q *Queue) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Flush waits until no line is queued. The time for which a write has already been blocked counts towards the timeout.
+// Flush waits until no line is queued. The time for which a write has already been blocked counts toward the timeout.
 func (q *Queue) Flush(timeout time.Duration) error {
 	q.mu.Lock()
 	idle := q.idle

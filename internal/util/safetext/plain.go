@@ -1,5 +1,5 @@
 // Package safetext decodes text files as editors save them, and makes untrusted text safe to store and print. Text from
-// servers, scripts, operators and other directors ends up on terminals, and in logs, metrics and files.
+// servers, scripts, operators and other nodes ends up on terminals, and in logs, metrics and files.
 package safetext
 
 import (

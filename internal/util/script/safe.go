@@ -29,9 +29,9 @@ const (
 )
 
 // Safe returns nil if only root can change or replace a program. The program must be an executable regular file. That
-// file, and every folder and symbolic link on its path, must belong to root and be writable only by root. Otherwise the
-// error names the first unsafe component. A sticky folder such as /tmp is not safe, because all users can create files
-// there.
+// file, and every directory and symbolic link on its path, must belong to root and be writable only by root. Otherwise
+// the error names the first unsafe component. A sticky directory such as /tmp is not safe, because all users can create
+// files there.
 func Safe(path string) error {
 	resolved, info, err := resolve(path)
 	switch {
@@ -94,7 +94,7 @@ func Runnable(program, user string) error {
 	if runAs.uid == 0 {
 		return nil
 	}
-	// Check the program, and then each folder above it.
+	// Check the program, and then each directory above it.
 	for current := filepath.Clean(program); ; current = filepath.Dir(current) {
 		info, err := os.Stat(current)
 		if err != nil {
@@ -112,7 +112,7 @@ func Runnable(program, user string) error {
 		if mode&needed == 0 {
 			return fmt.Errorf("%s: user %s has no permission to enter or execute it (mode %04o)", current, user, mode)
 		}
-		if current == filepath.Dir(current) { // the topmost folder
+		if current == filepath.Dir(current) { // the topmost directory
 			return nil
 		}
 	}
@@ -152,7 +152,7 @@ func resolve(path string) (current string, info fs.FileInfo, err error) {
 			continue
 		}
 
-		goesUp := len(rest) > 0 && rest[0] == ".." // the only entry of a folder that its writers cannot replace
+		goesUp := len(rest) > 0 && rest[0] == ".." // the only entry of a directory that its writers cannot replace
 		if !goesUp {
 			if err := safeComponent(current, info); err != nil {
 				return "", nil, err
@@ -175,7 +175,7 @@ func components(path string) []string {
 	return slices.DeleteFunc(names, func(name string) bool { return name == "" || name == "." })
 }
 
-// safeComponent returns an error if users other than root can modify one file or folder of a path.
+// safeComponent returns an error if users other than root can modify one file or directory of a path.
 func safeComponent(path string, info fs.FileInfo) error {
 	owner, group := fileowner.Of(info)
 	mode := info.Mode().Perm()

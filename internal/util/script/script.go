@@ -16,7 +16,7 @@ import (
 // OutputLimit is how much of a program's output is kept, in bytes. The rest is discarded.
 const OutputLimit = 4 << 10
 
-// Command is a program to run. It runs in the folder "/" with an empty standard input.
+// Command is a program to run. It runs in the directory "/" with an empty standard input.
 type Command struct {
 	// Args is the absolute path of the program, followed by its arguments.
 	Args []string

@@ -16,11 +16,11 @@ import (
 // maxFileSize is the largest size of a file with secrets, in bytes.
 const maxFileSize = 64 << 10
 
-// credentialsVariable is the environment variable in which systemd passes the folder of a unit's credentials.
+// credentialsVariable is the environment variable in which systemd passes the directory with a unit's credentials.
 const credentialsVariable = "CREDENTIALS_DIRECTORY"
 
-// credentialsFolder returns the folder of haldir.service's credentials. While the service runs, commands that an
-// operator starts can find the folder too.
+// credentialsFolder returns the directory with haldir.service's credentials. While the service runs, commands that an
+// operator starts can find the directory too.
 func credentialsFolder() string {
 	return cmp.Or(os.Getenv(credentialsVariable), "/run/credentials/haldir.service")
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
-// Key is one of the keys that two directors share. Anyone who has the key can control both directors.
+// Key is one of the keys that two nodes share. Anyone who has the key can control both nodes.
 type Key struct {
 	ID     uint8 // never 0
 	Secret Text  // 32 to 64 octets
@@ -52,7 +52,7 @@ func NewKey() string {
 	return fmt.Sprintf("%d %x\n", id, key)
 }
 
-// ReadKeys returns the keys for connections between the directors, without those for adverts. It returns none if there
+// ReadKeys returns the keys for connections between the nodes, without those for adverts. It returns none if there
 // is no file. The first key is used for sending. All keys are accepted from a peer, so that a key can be replaced.
 func ReadKeys(dir string) ([]Key, error) {
 	keys, err := readKeys(dir)

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Nearest returns the candidate that the user probably meant by a misspelt word, or an empty string if none is close.
+// Nearest returns the candidate that the user probably meant by a misspelled word, or an empty string if none is close.
 func Nearest(word string, candidates []string) string {
 	best := ""
 	tolerated := max(1, len(word)/3)
@@ -22,7 +22,7 @@ func Nearest(word string, candidates []string) string {
 	return best
 }
 
-// distance returns the Levenshtein distance in bytes, ignoring case. Swapped neighbours count once
+// distance returns the Levenshtein distance in bytes, ignoring case. Swapped neighbors count once
 // (optimal string alignment).
 func distance(a, b string) int {
 	a = strings.ToLower(a)

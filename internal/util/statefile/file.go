@@ -20,7 +20,7 @@ type File[T any] struct {
 	known  bool // value is the result of the last Load or Set; false before these, and after Replace
 }
 
-// NewFile returns a file in a folder. While the file cannot be written, the folder reports a problem of the kind
+// NewFile returns a file in a Folder. While the file cannot be written, the Folder reports a problem of the kind
 // unsaved.
 func NewFile[T any](folder *Folder, name string, unsaved problems.Kind) *File[T] {
 	return &File[T]{folder: folder, entry: entry{name: name, unsaved: unsaved}}
@@ -49,7 +49,7 @@ func (f *File[T]) Set(value T) {
 	}
 }
 
-// Replace writes the value in any case, and keeps no reference to it afterwards. It is for large values that always
+// Replace writes the value in any case, and keeps no reference to it afterward. It is for large values that always
 // differ.
 func (f *File[T]) Replace(value T) {
 	var none T

@@ -17,7 +17,7 @@ import (
 // stuckTimeout is how long a read may take once the disk has not answered.
 const stuckTimeout = 50 * time.Millisecond
 
-// Folder holds state files, and reports their problems. It is safe for concurrent use.
+// Folder is a directory of state files that reports their problems. It is safe for concurrent use.
 type Folder struct {
 	// Write replaces a file with a value as JSON, or removes the file if the value is nil. Tests replace it.
 	Write func(path string, value any) error
@@ -46,13 +46,14 @@ type entry struct {
 	took  time.Duration
 }
 
-// RunFolder returns a folder in memory, such as /run/haldir. A file in it is written before File.Set returns.
+// RunFolder returns a Folder for a directory in memory, such as /run/haldir. A file in it is written before File.Set
+// returns.
 func RunFolder(path string, p *problems.Set) *Folder {
 	return &Folder{Write: saveOrRemove, path: path, problems: p, written: make(chan struct{})}
 }
 
-// StateFolder returns a folder on a disk that may be slow or stuck. One goroutine writes its files in the background,
-// in the order in which they were set.
+// StateFolder returns a Folder for a directory on a disk that may be slow or stuck. One goroutine writes its files in
+// the background, in the order in which they were set.
 func StateFolder(path string, p *problems.Set) *Folder {
 	f := RunFolder(path, p)
 	f.slow = true
@@ -66,7 +67,7 @@ func saveOrRemove(path string, value any) error {
 	return Save(path, value)
 }
 
-// Path returns the path of a file in the folder.
+// Path returns the path of a file in the directory.
 func (f *Folder) Path(name string) string { return filepath.Join(f.path, name) }
 
 // Timeout returns how long a read may take. It is short once the disk has not answered, so that a start does not wait

@@ -47,8 +47,8 @@ func (d *Damaged) SetAside() error {
 // replace one that was set aside earlier.
 const maxAsideNames = 9
 
-// SetAside renames the file or folder at path and returns the new name. It replaces an older damaged
-// file, but not a folder.
+// SetAside renames the file or directory at path and returns the new name. It replaces an older damaged
+// file, but not a directory.
 func SetAside(path string) (kept string, err error) {
 	for i := range maxAsideNames {
 		kept = path + ".damaged"
@@ -66,7 +66,7 @@ func SetAside(path string) (kept string, err error) {
 }
 
 // Read returns the content of a file. The error is fs.ErrNotExist if the file is missing, and
-// Damaged in all other cases, such as a folder at this path or a disk that does not answer in time.
+// Damaged in all other cases, such as a directory at this path or a disk that does not answer in time.
 func Read(path string, timeout time.Duration) ([]byte, error) {
 	data, err := Within(timeout, func() ([]byte, error) { return read(path) })
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -98,7 +98,7 @@ func read(path string) ([]byte, error) {
 // cause returns err without the path, which Damaged already has.
 func cause(err error) error {
 	if errors.Is(err, syscall.ENOTDIR) {
-		return fs.ErrNotExist // its folder does not exist
+		return fs.ErrNotExist // its directory does not exist
 	}
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		return e.Err
@@ -107,7 +107,7 @@ func cause(err error) error {
 }
 
 // Within runs fn and waits for it, but no longer than timeout. A system call on a stuck disk cannot be
-// cancelled, so its goroutine stays behind.
+// canceled, so its goroutine stays behind.
 func Within[T any](timeout time.Duration, fn func() (T, error)) (T, error) {
 	type answer struct {
 		value T

@@ -22,7 +22,7 @@ import (
 // DefaultDir is the default state directory.
 const DefaultDir = "/var/lib/haldir"
 
-// Save replaces a file with v as JSON. It creates the folder if it is missing.
+// Save replaces a file with v as JSON. It creates the directory if it is missing.
 func Save(path string, v any) error { return Write(path, encode(v)) }
 
 func encode(v any) func(io.Writer) error {
@@ -63,7 +63,7 @@ func writeError(path string, err error) error {
 	return nil
 }
 
-// Write replaces a file with the output of fn. It creates the folder if it is missing.
+// Write replaces a file with the output of fn. It creates the directory if it is missing.
 func Write(path string, fn func(io.Writer) error) error {
 	err := os.MkdirAll(filepath.Dir(path), 0o755)
 	if err == nil {
@@ -80,8 +80,8 @@ func Replace(path string, data []byte) error {
 	})
 }
 
-// Install replaces or creates a file in a folder of the operator, where PATH.new may be a draft that has to stay. An
-// existing file keeps its owner, group and mode. A new one has the mode 0600.
+// Install replaces or creates a file in one of the operator's directories. It leaves PATH.new alone, because that may
+// be the operator's draft. An existing file keeps its owner, group and mode. A new one has the mode 0600.
 func Install(path string, data []byte) error {
 	info, err := os.Stat(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -137,7 +137,7 @@ func stage(next string, fn func(*os.File) error) error {
 // commit moves the temporary file next into its place.
 func commit(next, path string) error {
 	err := os.Rename(next, path)
-	if errors.Is(err, syscall.EISDIR) || errors.Is(err, syscall.EEXIST) { // a folder is in its place
+	if errors.Is(err, syscall.EISDIR) || errors.Is(err, syscall.EEXIST) { // a directory is in its place
 		_, err = SetAside(path)
 		if err == nil {
 			err = os.Rename(next, path)
@@ -198,7 +198,7 @@ func Remove(path string) error {
 // tempPath returns the name of the temporary file that holds the next content of a file.
 func tempPath(path string) string { return path + ".new" }
 
-// syncFolder writes the entries of a folder to the disk.
+// syncFolder writes the entries of a directory to the disk.
 func syncFolder(path string) error {
 	d, err := os.Open(path)
 	if err != nil {
