@@ -13,7 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// VIP and WebKey are the address and the service of Pair on its master.
+// VIP and WebKey are the VIP that Pair's master holds and the service that it runs.
 var (
 	VIP    = netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.100/24")}
 	WebKey = ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: netip.MustParseAddr("192.0.2.100"), Port: 80}
@@ -79,7 +79,7 @@ func DualStack(node string) *config.Config {
 	return c
 }
 
-// ConnectionSync is Pair with connection synchronisation on eth1.
+// ConnectionSync is Pair with connection synchronization on eth1.
 func ConnectionSync(node string) *config.Config {
 	c := Pair(node)
 	c.Sync = &config.ConnectionSync{

@@ -1,5 +1,5 @@
-// Package firewalls has the whole rules of common firewalls, as the real programs load them. Each accepts the packets
-// between directors, and connections to the TCP ports 8101 to 8105.
+// Package firewalls has the complete rule sets of common firewalls, as the real programs load them. Each accepts the
+// packets between nodes, and connections to the TCP ports 8101 to 8105.
 package firewalls
 
 import _ "embed"

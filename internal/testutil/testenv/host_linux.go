@@ -30,7 +30,7 @@ func Haldir(tb testing.TB) string {
 func NewHost(tb testing.TB, n *Netns, name, haldir string) *Machine {
 	tb.Helper()
 	m := NewMachine(tb, n, "/etc")
-	// Each further process would slow down the tests in the guest.
+	// Each further process would slow down the tests in the test VM.
 	script := []string{
 		"echo " + name + " >/proc/sys/kernel/hostname",
 		"echo 127.0.1.1 " + name + " >>/etc/hosts",

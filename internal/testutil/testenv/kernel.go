@@ -10,8 +10,8 @@ import (
 	"github.com/mdlayher/genetlink"
 )
 
-// KernelAttribute is the attribute of a test that needs a feature of the kernel. make test runs such a test in a guest,
-// whether or not the machine's kernel has the feature. Its value is the requirement.
+// KernelAttribute is the attribute of a test that needs a feature of the kernel. make test runs such a test in a test
+// VM, whether or not the machine's kernel has the feature. Its value is the requirement.
 const KernelAttribute = "haldir.kernel"
 
 // Kernel marks a test that needs a feature of the kernel, and skips it unless the feature is present. The argument need
@@ -31,7 +31,7 @@ func Lacks(tb testing.TB, need string, err error) {
 	Kernel(tb, need, "support for it", !unsupported)
 }
 
-// IPVS skips the test unless it runs as root on a kernel that has ip_vs or can load it. The guest always has it.
+// IPVS skips the test unless it runs as root on a kernel that has ip_vs or can load it. The test VM always has it.
 func IPVS(tb testing.TB) {
 	tb.Helper()
 	Root(tb)
@@ -69,10 +69,10 @@ func hasFamily(name string) bool {
 	return err == nil
 }
 
-// InGuest reports whether the test runs in the lab's guest.
+// InGuest reports whether the test runs in the test VM.
 func InGuest() bool { return os.Getenv("HALDIR_GUEST") != "" }
 
-// GuestOnly skips the test unless it runs in the lab's guest, the only machine that tests may disturb as a whole. The
+// GuestOnly skips the test unless it runs in the test VM, the only machine that tests may disturb as a whole. The
 // argument effect says what the test does, as in "sets the clock".
 func GuestOnly(tb testing.TB, effect string) {
 	tb.Helper()
@@ -82,10 +82,10 @@ func GuestOnly(tb testing.TB, effect string) {
 	}
 }
 
-// ForHostVariable is set in a guest that also runs the tests for which its host lacks the rights or the tools.
+// ForHostVariable is set in a test VM that also runs the tests for which its host lacks the privileges or the tools.
 const ForHostVariable = "HALDIR_TEST_FOR_HOST"
 
-// HostOnly skips the test in the lab's guest, which is slow, unless the host may be unable to run it.
+// HostOnly skips the test in the test VM, which is slow, unless the host may be unable to run it.
 func HostOnly(tb testing.TB) {
 	tb.Helper()
 	if InGuest() && os.Getenv(ForHostVariable) == "" {

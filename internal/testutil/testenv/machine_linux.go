@@ -20,8 +20,8 @@ type Machine struct {
 	powerOff func()    // ends init and waits for it
 }
 
-// NewMachine turns a namespace into a machine. Its /run is empty. It gets its own copy of each of the folders, which is
-// discarded when the test ends.
+// NewMachine turns a namespace into a machine. Its /run is empty. It gets its own copy of each of the directories,
+// which is discarded when the test ends.
 func NewMachine(tb testing.TB, n *Netns, folders ...string) *Machine {
 	tb.Helper()
 	const script = `
@@ -69,10 +69,11 @@ func (m *Machine) Enter() []string {
 	return []string{"nsenter", "--target", strconv.Itoa(m.init.Process.Pid), "--mount", "--net", "--pid", "--uts"}
 }
 
-// Root returns the folder in which the test sees the files of the machine.
+// Root returns the directory in which the test sees the files of the machine.
 func (m *Machine) Root() string { return "/proc/" + strconv.Itoa(m.init.Process.Pid) + "/root" }
 
-// Write writes a file on the machine, and makes its folder. It starts no process, which is slow in the guest.
+// Write writes a file on the machine and creates its directory. It avoids starting a process,
+// which is slow in the test VM.
 func (m *Machine) Write(tb testing.TB, name, text string, mode os.FileMode) {
 	tb.Helper()
 	// Use an os.Root, so that a symbolic link on the machine cannot lead to the files of the host.

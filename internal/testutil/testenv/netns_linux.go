@@ -22,7 +22,7 @@ const insideVariable = "HALDIR_TEST_INSIDE_NETNS"
 
 // Main runs a package's tests in a new network namespace. Call it from TestMain as
 // os.Exit(testenv.Main(m)). The namespace contains every goroutine and child process of the
-// tests, and ends with them. Without the rights of root there is no new namespace, and tests
+// tests, and ends with them. Without root privileges, there is no new namespace, and tests
 // that call Root skip.
 func Main(m *testing.M) int {
 	if os.Getenv(insideVariable) != "" {

@@ -17,7 +17,7 @@ func Path(tb testing.TB, name string) string {
 	Must(tb, err)
 	isTop := func(dir string) bool { return dir == filepath.Dir(dir) }
 	for !isTop(dir) {
-		landmark := filepath.Join(dir, "etc", "examples") // the guest has no go.mod
+		landmark := filepath.Join(dir, "etc", "examples") // the test VM has no go.mod
 		if _, err := os.Stat(landmark); err == nil {
 			return filepath.Join(dir, name)
 		}

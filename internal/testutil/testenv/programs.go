@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Tools are the programs that make test installs, and copies to its guests. Short tests may run these, and those of a
+// Tools are the programs that make test installs and copies to its test VMs. Short tests may run these, and those of a
 // bare Debian.
 var Tools = []string{
 	"ip", "ipvsadm", "nft", "sysctl",

@@ -34,7 +34,7 @@ func LastRelease(tb testing.TB) string {
 	return program
 }
 
-// LastReleaseSource returns a temporary folder with the source code of the last release, and the number of that
+// LastReleaseSource returns a temporary directory with the source code of the last release, and the number of that
 // release. It marks and skips the test like LastRelease.
 func LastReleaseSource(tb testing.TB) (folder, number string) {
 	tb.Helper()

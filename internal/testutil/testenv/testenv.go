@@ -83,11 +83,11 @@ func Required(need string) bool {
 	return slices.Contains(required, need)
 }
 
-// Rights returns an error unless this process has the rights of root on a whole machine. An ordinary container does not
+// Rights returns an error unless this process has root privileges on a whole machine. An ordinary container does not
 // give them to its user 0.
 func Rights() error { return tryRights() }
 
-// Root skips the test unless it has these rights.
+// Root skips the test unless it has the privileges that Rights checks for.
 func Root(tb testing.TB) {
 	tb.Helper()
 	Needs(tb, "root", Rights())

@@ -21,7 +21,8 @@ const ConfigPath = "/etc/haldir/haldir.toml"
 type Host struct {
 	Name  string
 	Netns *testenv.Netns
-	// Disk is a folder with all that survives a loss of power: etc is /etc/haldir, and state is /var/lib/haldir.
+	// Disk is a directory with everything that survives a power failure: etc is /etc/haldir, and state is
+	// /var/lib/haldir.
 	Disk string
 
 	site     *Site
@@ -66,7 +67,7 @@ func (h *Host) Crash() {
 	}
 }
 
-// Write writes a file, and makes its folder.
+// Write writes a file and creates its directory.
 func (h *Host) Write(name, text string, mode os.FileMode) {
 	h.site.Helper()
 	h.booted().Write(h.site, name, text, mode)
@@ -97,7 +98,7 @@ func (h *Host) program(argv ...string) *exec.Cmd {
 // of the host.
 func (h *Host) Try(script string) (string, error) { return h.output(h.command(script)) }
 
-// TryProgram is like Try for one program. It needs no shell, which is slow in the guest.
+// TryProgram is like Try for one program. It needs no shell, which is slow in the test VM.
 func (h *Host) TryProgram(argv ...string) (string, error) { return h.output(h.program(argv...)) }
 
 func (h *Host) output(cmd *exec.Cmd) (string, error) {

@@ -68,7 +68,7 @@ func (h *Host) Sysctl(value string, names ...string) {
 }
 
 // Batch runs a program of the network, such as "ip -batch -", with some lines as its input, and returns its output.
-// Unlike Run, it needs no shell and no boot, which are slow in the guest.
+// Unlike Run, it needs no shell and no boot, which are slow in the test VM.
 func (h *Host) Batch(command string, lines ...string) string {
 	h.site.Helper()
 	words := strings.Fields(command)
