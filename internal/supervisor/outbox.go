@@ -14,7 +14,7 @@ type outbox struct {
 	queue   *list.List                  // holds values of the type queued, in the order of delivery
 	waiting map[messageID]*list.Element // has exactly one entry for each element of queue
 	closed  bool
-	changed sync.Cond // signalled when a message is put, and when the outbox is closed
+	changed sync.Cond // signaled when a message is put, and when the outbox is closed
 }
 
 // messageID identifies the messages that replace one another.

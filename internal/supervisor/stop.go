@@ -32,7 +32,7 @@ func (s *supervisor) stop() error {
 }
 
 // endDirector stops the director and reports whether it stopped properly. Without a speaker nothing can hand over. The
-// director would wait for a speaker and keep the addresses after the peer has taken over. So in that case the director
+// director would wait for a speaker and keep the VIPs after the peer has taken over. So in that case the director
 // is killed, and the cleanup resigns instead.
 func (s *supervisor) endDirector() bool {
 	director := s.children[Director]
