@@ -21,8 +21,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/cli"
 )
 
-// With the build tag manual this program writes the pages of its own manual, and shell
-// completions, into a folder: go run -tags manual ./cmd/haldir FOLDER REFERENCE README
+// With the build tag manual, this program writes its own man pages and shell completions into a directory:
+// go run -tags manual ./cmd/haldir DIRECTORY REFERENCE README
 func init() {
 	if err := writeManual(os.Args[1], os.Args[2], os.Args[3]); err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -127,14 +127,14 @@ func ownAddress(h *facts.Host, ifname string, wanted netip.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// ownerQuery finds the stations that have the given address, and their names.
+// ownerQuery finds the hosts that have the given address, and their names.
 type ownerQuery struct {
 	question  arp.Question
 	directory *doctor.Directory
 	findOnce  sync.Once // runs findMachines
 }
 
-// probe asks once which stations have the address. The first call also looks up the known machines, in parallel.
+// probe asks once which hosts have the address. The first call also looks up the known machines, in parallel.
 func (q *ownerQuery) probe(ctx context.Context) (render.Ownership, error) {
 	var wait sync.WaitGroup
 	wait.Go(func() {
@@ -190,7 +190,7 @@ func (q *ownerQuery) findMachines(ctx context.Context) {
 
 // watchOwners keeps probing and prints changes until it is interrupted.
 func (c *arpCommand) watchOwners(ctx context.Context, q *ownerQuery) error {
-	last := "" // the stations that were printed last
+	last := "" // the hosts that were printed last
 	conflict := false
 	for ctx.Err() == nil {
 		found, err := q.probe(ctx)

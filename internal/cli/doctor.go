@@ -101,8 +101,8 @@ func (c *doctorCommand) run(cmd *cobra.Command) error {
 	return c.print(e, render.Doctor(e, c.paint()), success)
 }
 
-// directorWarnings returns the warnings with which a director would start on this host. If none could, they are those
-// for any host. The configuration may be nil.
+// directorWarnings returns the warnings that the director process would give if it started on this host. If it couldn't
+// start, the result is the warnings that apply to any host. cfg may be nil.
 func (c *doctorCommand) directorWarnings(cfg *config.Config) config.Diagnostics {
 	if cfg == nil {
 		return nil

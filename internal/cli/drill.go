@@ -269,7 +269,7 @@ func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, unatte
 	// The source address of any adverts is an address of this node.
 	router, _ := slicesx.Find(status.Routers, func(r api.RouterStatus) bool { return r.Source != "" })
 	address := cmp.Or(router.Source, "ADDRESS")
-	runDir := "" // a probe on the other director needs this to ask its daemon which addresses that node might take over
+	runDir := "" // a probe on the other node needs this to ask its daemon which VIPs that node might take over
 	if c.runDir != defaultRunDir {
 		runDir = " --run-dir " + c.runDir
 	}

@@ -126,7 +126,7 @@ func (c *probeCommand) measureDrill(ctx context.Context, address string) error {
 	return c.print(clients, text, passed)
 }
 
-// standby returns the addresses that this machine may take over. There are none if no director runs here.
+// standby returns the VIPs that this machine may take over. There are none if no director process runs here.
 func (c *probeCommand) standby(ctx context.Context) probe.Standby {
 	status, err := c.client().Status(ctx)
 	if err != nil {
@@ -135,7 +135,7 @@ func (c *probeCommand) standby(ctx context.Context) probe.Standby {
 	return probe.StandbyOf(status)
 }
 
-// drillAddress parses the address of the director that runs a drill, with or without a port.
+// drillAddress parses the address of the node that runs a drill, with or without a port.
 func drillAddress(text string) (netip.AddrPort, error) {
 	withoutBrackets := strings.Trim(text, "[]")
 	if a, err := netip.ParseAddr(withoutBrackets); err == nil {

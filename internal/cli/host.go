@@ -95,8 +95,8 @@ func addressesOf(ifname string) (all []netip.Prefix) {
 	return all
 }
 
-// expectsDaemon reports whether haldir run belongs on this host. With [[anycast]] that is a guess, because the file
-// names no nodes. If cfg is nil, there is no configuration, and no daemon is expected.
+// expectsDaemon reports whether haldir run belongs on this host. With [[anycast]] that is a guess, because the config
+// names no nodes. If cfg is nil, there is no config, and no daemon is expected.
 func expectsDaemon(cfg *config.Config) bool {
 	if cfg == nil {
 		return false

@@ -14,7 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 
-// labTimeout limits how long a lab may run in a guest.
+// labTimeout limits how long a lab may run in a QEMU VM.
 const labTimeout = 30 * time.Minute
 
 func newLab(out output) *cobra.Command {
@@ -34,23 +34,23 @@ needs.`,
 	return cmd
 }
 
-// guestLab is a lab in a guest kernel.
+// guestLab is a lab that runs in a QEMU VM.
 type guestLab struct {
 	reason   error    // why the lab cannot run on this kernel
-	args     []string // the arguments for this program in the guest
+	args     []string // the arguments for this program in the VM
 	files    guest.Files
 	modules  []string // see guest.Options
-	ownClock bool     // the guest counts instructions, so that a slow host cannot make haldir miss its timers
+	ownClock bool     // the VM counts instructions, so that a slow host cannot make haldir miss its timers
 	progress guest.Progress
 	stdout   io.Writer
 	stderr   io.Writer
-	onStart  func()          // called when the guest has booted; may be nil
-	report   io.Writer       // receives the content of the guest's file labReport; may be nil
+	onStart  func()          // called when the VM has booted; may be nil
+	report   io.Writer       // receives the content of the VM's file labReport; may be nil
 	begin    <-chan struct{} // closed to start the lab; if nil, the lab starts at once
-	started  bool            // set by the method run once the guest has booted and started the lab
+	started  bool            // set by the method run once the VM has booted and started the lab
 }
 
-// announce prints why the lab needs a guest.
+// announce prints why the lab needs a VM.
 func (l *guestLab) announce(w io.Writer) {
 	fmt.Fprintf(w, "Using an emulated VM (QEMU), because %v.\n", l.reason)
 }
@@ -76,7 +76,7 @@ func (l *guestLab) run(ctx context.Context) error {
 	return nil
 }
 
-// runGuest boots the guest. The first result is that of the lab.
+// runGuest boots the VM. The first result is that of the lab.
 func (l *guestLab) runGuest(ctx context.Context) ([]guest.Result, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -100,7 +100,7 @@ func (l *guestLab) options() guest.Options {
 	out := &redirectable{l.stdout}
 	errOut := &redirectable{l.stderr}
 	return guest.Options{
-		CPUs:             1, // QEMU 7.2 can hang a guest with several, when its kernel patches its own code
+		CPUs:             1, // QEMU 7.2 can hang a VM with several, when its kernel patches its own code
 		InstructionClock: l.ownClock,
 		CoarseTimers:     l.ownClock,
 		Env:              guest.Environment(),
@@ -124,14 +124,14 @@ func (l *guestLab) options() guest.Options {
 	}
 }
 
-// labFile and labReport are paths in the guest: the description of the lab, and the report that the lab writes.
+// labFile and labReport are paths in the VM: the description of the lab, and the report that the lab writes.
 const (
 	labFile   = "/lab.toml"
 	labReport = "/lab.gob"
 )
 
 // labArguments returns the arguments of this command, with the name of the lab's file replaced by its path in the
-// guest.
+// VM.
 func labArguments(file string) []string {
 	args := slices.Clone(os.Args[1:])
 	for i, arg := range args {

@@ -13,10 +13,10 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 
-// labRights returns an error if this process lacks the rights for any lab, as in an ordinary container.
+// labRights returns an error if this process lacks the privileges that every lab needs, as in an ordinary container.
 var labRights = sync.OnceValue(privilege.TryNamespaces)
 
-// labHost finds out why a lab needs a guest. It tries only what the lab uses, because a trial loads kernel modules.
+// labHost finds out why a lab needs a QEMU VM. It tries only what the lab uses, because a trial loads kernel modules.
 type labHost struct {
 	isGuest   bool
 	tryRights func() error
@@ -59,7 +59,8 @@ func (h labHost) tryDemo(ctx context.Context, spec lab.Spec) error {
 	return nil
 }
 
-// guestRemedy returns the line for the shell that repeats a command, which has found no guest.
+// guestRemedy returns the shell command line to suggest when a command can't find what it needs to start a VM. The line
+// runs that command again.
 func guestRemedy(args ...string) string {
 	plain := regexp.MustCompile(`^[\w./=-]+$`)
 	var words []string

@@ -115,7 +115,7 @@ func wrapIfTerminal(w io.Writer) io.Writer {
 	return render.Screen{Raw: w, Width: func() int { return terminalWidth(w) }}
 }
 
-// colourful reports whether w is a terminal and the user wants colours.
+// colourful reports whether w is a terminal and the user wants colors.
 func colourful(w io.Writer) bool { return isTerminal(w) && os.Getenv("NO_COLOR") == "" }
 
 // showProgress replaces the current line of a terminal; an empty text clears it. It prints nothing if w is not a

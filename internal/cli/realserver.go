@@ -99,8 +99,7 @@ func (c *realserverCommand) state(ctx context.Context) (realserver.State, error)
 
 // realserverCluster returns what a real server needs to know about the configuration.
 func realserverCluster(cfg *config.Config) realserver.Cluster {
-	// Any host may be a node of [[anycast]]. That must not keep a real server from hiding the addresses of virtual
-	// routers.
+	// Any host may be a node of [[anycast]]. That must not keep a real server from hiding the VIPs of virtual routers.
 	noRouters := len(cfg.VRRP) == 0
 	directs := cfg.Elects() || noRouters
 	cluster := realserver.Cluster{VIPs: cfg.VIPs(), Directs: directs}

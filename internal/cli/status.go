@@ -118,8 +118,8 @@ func (c *statusCommand) format(s api.Status) (string, error) {
 	return render.Overview(s, p), nil
 }
 
-// fetchStatus asks the director for its status. If the director does not answer, the error names the
-// virtual addresses that the kernel has.
+// fetchStatus asks the director for its status. If the director does not answer, the error names the VIPs that the
+// kernel has.
 func (c *statusCommand) fetchStatus(ctx context.Context) (api.Status, error) {
 	bounded, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -158,7 +158,7 @@ func (c *statusCommand) fetchStatus(ctx context.Context) (api.Status, error) {
 	return status, fmt.Errorf("cannot tell whether the pair is healthy: %s; %s", why, held)
 }
 
-// heldAddresses reads from the kernel which virtual addresses this host has.
+// heldAddresses reads from the kernel which VIPs this host holds.
 func (c *statusCommand) heldAddresses(ctx context.Context) (ours []string, err error) {
 	bounded, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -169,7 +169,7 @@ func (c *statusCommand) heldAddresses(ctx context.Context) (ours []string, err e
 		return nil, err
 	}
 	for _, a := range present {
-		if a.Ours && a.Interface != "lo" { // lo has the addresses of a real server
+		if a.Ours && a.Interface != "lo" { // lo has the VIPs of a real server
 			ours = append(ours, fmt.Sprintf("%s on %s", a.Prefix, a.Interface))
 		}
 	}

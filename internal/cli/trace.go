@@ -31,7 +31,7 @@ type traceCommand struct {
 }
 
 const (
-	// ownerWait is how long to wait for stations that have the address.
+	// ownerWait is how long to wait for an answer from hosts that hold the VIP.
 	ownerWait = 500 * time.Millisecond
 	// tableTimeout limits how long reading the connection table may take.
 	tableTimeout = 10 * time.Second
@@ -121,7 +121,7 @@ func (c *traceCommand) parse(client, target string) (trace.Input, error) {
 	return trace.Input{Client: from, Target: to, Protocol: protocol}, err
 }
 
-// lookForOwner looks for the station that has the virtual address, unless this host has the address itself.
+// lookForOwner looks for the host that holds the VIP, unless this host holds it itself.
 func lookForOwner(ctx context.Context, in *trace.Input) []facts.Unknown {
 	vip := in.Target.Addr()
 	for _, a := range in.Host.Has(vip) {

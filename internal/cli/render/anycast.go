@@ -14,7 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// anycastTable shows the state of each anycast address on this node.
+// anycastTable shows the state of each anycast VIP on this node.
 func anycastTable(s api.Status, p Paint) string {
 	t := newTable("", "ANYCAST (this node)", "VIP", "INTERFACE", "NODE", "STATE", "FOR")
 	for i, c := range condition.OfAnycast(s) {
@@ -64,7 +64,7 @@ func countBlocks(cfg *config.Config) string {
 	return routers + ", " + offers
 }
 
-// describeAnycast describes when a node offers the addresses of a block.
+// describeAnycast describes when a node offers the VIPs of a block.
 func describeAnycast(cfg *config.Config, a config.Anycast) string {
 	causes := []string{"during maintenance", "when haldir stops"}
 	if !a.KeepIfAllDown {
@@ -84,7 +84,7 @@ func describeAnycast(cfg *config.Config, a config.Anycast) string {
 		a.Name, addresses, a.Interface, when, a.Linger)
 }
 
-// AnycastMaintenance returns what a maintenance, or its end, means for the anycast addresses of a node.
+// AnycastMaintenance returns what a maintenance, or its end, means for the anycast VIPs of a node.
 func AnycastMaintenance(addresses []netip.Addr, node string, on bool) string {
 	list := safetext.List(slicesx.Map(addresses, netip.Addr.String))
 	switch {

@@ -13,7 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Ownership is the output of haldir arp: the stations that have the given address.
+// Ownership is the output of haldir arp: the hosts that have the given address.
 type Ownership struct {
 	At        time.Time  `json:"at"`
 	Address   netip.Addr `json:"address"`
@@ -23,7 +23,7 @@ type Ownership struct {
 	Answers []Station `json:"answers"`
 }
 
-// Station is a station that answered for the address.
+// Station is a host that answered for the address.
 type Station struct {
 	MAC  string `json:"mac"`
 	Name string `json:"name,omitempty"`
@@ -42,7 +42,7 @@ func (o Ownership) Count() int {
 	return len(others)
 }
 
-// Names lists the stations that have the address. The text changes when the address moves.
+// Names lists the hosts that have the address. The text changes when the address moves.
 func (o Ownership) Names() string {
 	list := slicesx.Map(o.Answers, Station.named)
 	if o.Here {
@@ -64,7 +64,7 @@ func OwnerChange(o Ownership, last string, p Paint) string {
 	return line + "\n"
 }
 
-// Owners formats the stations that have the given address.
+// Owners formats the hosts that have the given address.
 func Owners(o Ownership, p Paint) string {
 	var b strings.Builder
 	if o.Here {

@@ -18,7 +18,7 @@ type Connection struct {
 	State    string         `json:"state"`
 	Expires  int            `json:"expires_s"`
 	Template bool           `json:"template,omitempty"`
-	Learned  bool           `json:"learned,omitempty"` // from another director
+	Learned  bool           `json:"learned,omitempty"` // from another node
 }
 
 // ConnectionOf converts an entry of the kernel's table.

@@ -51,7 +51,7 @@ func eventCells(r *timeline.Row) (topic, text string) {
 	return topic, text
 }
 
-// paintTopic returns the topic in a colour that makes moves and failures easy to find.
+// paintTopic returns the topic in a color that makes moves and failures easy to find.
 func paintTopic(r *timeline.Row, topic string, p Paint) string {
 	switch {
 	case r.Takeover != nil:

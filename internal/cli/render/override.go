@@ -40,7 +40,7 @@ func persistentClients(format string, server api.Server) string {
 	return fmt.Sprintf(format, phrase.Count(int(server.Persistent), "persistent client"))
 }
 
-// Others lists the other directors to which the order also applies.
+// Others lists the other nodes to which the order also applies.
 func Others(all []api.Partnership) (text string) {
 	for _, o := range all {
 		text += aboutOther(o, "also on", "will follow when it can be reached")
@@ -69,7 +69,7 @@ func OnlyHere(s api.Status, intended bool) string {
 	return text + "\n"
 }
 
-// Missed lists the other directors that a command has not reached, with the reasons. It is empty if there are none.
+// Missed lists the other nodes that a command has not reached, with the reasons. It is empty if there are none.
 func Missed(all []api.Partnership) string {
 	missed := slicesx.Filter(all, func(o api.Partnership) bool { return o.Problem != "" })
 	reasons := slicesx.Map(missed, func(o api.Partnership) string {
@@ -78,7 +78,7 @@ func Missed(all []api.Partnership) string {
 	return strings.Join(reasons, "; ")
 }
 
-// aboutOther returns a clause about another director. It uses the text in done if that director has followed, and
+// aboutOther returns a clause about another node. It uses the text in done if the order reached that node, and
 // otherwise the text in missed.
 func aboutOther(o api.Partnership, done, missed string) string {
 	if o.Problem == "" {

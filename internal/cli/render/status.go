@@ -75,7 +75,7 @@ func Status(s api.Status, p Paint) string {
 	return b.String()
 }
 
-// Verdict shows only the verdict on the pair and the problems, without colours.
+// Verdict shows only the verdict on the pair and the problems, without colors.
 func Verdict(s api.Status) string { return verdictText(s, noColour) }
 
 // verdictText shows the verdict on the pair, then the problems.

@@ -15,7 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
-// renderDirector shows the last report of another director.
+// renderDirector shows the last report from another node.
 func renderDirector(b *strings.Builder, d api.DirectorStatus, own []api.RouterStatus, rows [][]condition.Node, p Paint) {
 	heard := "heard " + inTwoUnits(d.Age) + " ago"
 	if d.Silent {
@@ -78,7 +78,7 @@ func renderInterface(b *strings.Builder, i api.InterfaceStatus, p Paint) {
 	PrintLines(b, "  ", p.faint(more))
 }
 
-// renderSync shows the synchronisation of connections.
+// renderSync shows the state of connection synchronization.
 func renderSync(b *strings.Builder, s *api.SyncStatus, p Paint) {
 	if s == nil {
 		return
@@ -147,7 +147,7 @@ func trackerState(t api.TrackerStatus) string {
 	return t.State
 }
 
-// paintTracker colours a text by the state of a tracker. On a healthy replica it has no colour.
+// paintTracker colors a text by the state of a tracker. On a healthy replica it has no color.
 func paintTracker(t api.TrackerStatus, text string, p Paint) string {
 	if t.Follows {
 		return text
@@ -181,7 +181,7 @@ func renderNotified(b *strings.Builder, n *api.NotifyStatus, now time.Time, p Pa
 	fmt.Fprintf(b, "  last notification: %s %s ago, %s%s\n", n.State, Age(n.At, now), how, p.faint(again))
 }
 
-// unitState returns the state of a unit in its colour.
+// unitState returns the state of a unit in its color.
 func unitState(u api.UnitStatus, r api.RouterStatus, p Paint) string {
 	state := cmp.Or(u.State, "unknown")
 	switch {
@@ -195,7 +195,7 @@ func unitState(u api.UnitStatus, r api.RouterStatus, p Paint) string {
 	return p.warning(state)
 }
 
-// renderMoved shows the addresses that a cloud provider moves between the nodes.
+// renderMoved shows the VIPs that a cloud provider moves between the nodes.
 func renderMoved(b *strings.Builder, m *api.MovedStatus, now time.Time, p Paint) {
 	if m == nil {
 		return

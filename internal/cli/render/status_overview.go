@@ -17,7 +17,7 @@ import (
 // more, similar ones are folded into one line.
 const maxListed = 8
 
-// Overview shows the verdict, the role of each node for each address, and the real servers of each service.
+// Overview shows the verdict, the role of each node for each VIP, and the real servers of each service.
 func Overview(s api.Status, p Paint) string {
 	showNames := hasSeveralBlocks(s)
 	// Evidence that clients are served needs no attention, so it moves to the end. A text about missing evidence stays
@@ -146,7 +146,7 @@ func elementAt[T any](all []T, i int) (element T) {
 	return element
 }
 
-// addressesOf returns the addresses of a router without prefix lengths. Those that a cloud moves come first.
+// addressesOf returns the VIPs of a router without prefix lengths. Those that a cloud moves come first.
 func addressesOf(r api.RouterStatus) []string {
 	all := slicesx.Map(r.Addresses, func(a api.AddressStatus) string {
 		address, _, _ := strings.Cut(a.Address, "/")

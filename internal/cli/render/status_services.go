@@ -34,7 +34,7 @@ func serviceTables(s api.Status, p Paint) string {
 	return sections(tables...)
 }
 
-// isMaster reports whether this node is the master for the address of a service, or has it as an anycast address.
+// isMaster reports whether this node is the master for a service's VIP, or has it as an anycast VIP.
 func isMaster(s api.Status, service api.ServiceStatus) bool {
 	offers := func(a api.AnycastStatus) bool { return a.Name == service.Router }
 	isMasterRouter := func(r api.RouterStatus) bool {
@@ -46,7 +46,7 @@ func isMaster(s api.Status, service api.ServiceStatus) bool {
 // serverRow is a real server in the overview, or several that were folded.
 type serverRow struct {
 	name, state, note string
-	paint             func(string) string // colours the state
+	paint             func(string) string // colors the state
 	weight            *uint32             // nil if the kernel does not have the server
 	active            uint32
 	used              bool // gets new connections, and answers them

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// table is text in aligned columns. Its cells may be coloured.
+// table is text in aligned columns. Its cells may be colored.
 type table struct {
 	indent  string
 	heading []string

@@ -24,7 +24,7 @@ type Paint struct {
 // noColour leaves text plain.
 var noColour Paint
 
-// The ANSI codes of colours and styles.
+// The ANSI codes of colors and styles.
 const (
 	ansiBold    = "1"
 	ansiFaint   = "2"
@@ -33,7 +33,7 @@ const (
 	ansiYellow  = "33"
 )
 
-// with returns the text in the style of an ANSI code, if colours are on.
+// with returns the text in the style of an ANSI code, if colors are on.
 func (p Paint) with(code, text string) string {
 	if !p.Colour || text == "" {
 		return text
@@ -57,7 +57,7 @@ func (p Paint) faintf(format string, args ...any) string {
 	return p.faint(fmt.Sprintf(format, args...))
 }
 
-// health returns the text in the colour of a health status: green, yellow or red.
+// health returns the text in the color of a health status: green, yellow or red.
 func (p Paint) health(health api.Health, text string) string {
 	switch health {
 	case api.HealthUp:
