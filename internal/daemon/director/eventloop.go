@@ -38,9 +38,9 @@ func (l *eventLoop) init(record func(journal.Event), log *slog.Logger) {
 	l.changed = make(chan struct{})
 }
 
-// do runs f on the loop, and returns once the following reconcile has passed its effects on to the outputs. If ctx is
-// canceled before the loop accepts f, do returns ctx's error and f never runs. After the loop has exited, that's the
-// only way for do to return. Calling do from the loop deadlocks.
+// do runs f on the loop, and returns once the following reconcile has passed its effects on to the outputs. If do
+// returns an error, it's ctx's, and f never ran. The reverse doesn't hold: an idle loop may still accept f after ctx
+// has been canceled. Once the loop has exited, do blocks until ctx is canceled. Calling do from the loop deadlocks.
 func (l *eventLoop) do(ctx context.Context, f func()) error {
 	c := command{run: f, done: make(chan struct{})}
 	select {

@@ -129,7 +129,7 @@ func (h *health) record(v healthcheck.Verdict, env nodeview.Env, log *alertlog.L
 	h.changes++
 	from := cmp.Or(before.Status, healthcheck.Unknown)
 	to := cmp.Or(v.Status, healthcheck.Unknown)
-	// A check through the VIP only deserves an event when it fails or recovers.
+	// The automatic test of whether a real server answers at the VIP only deserves an event when it fails or recovers.
 	atVIP := h.probes.IsVIPProbe[v.ID]
 	failsOrRecovers := to == healthcheck.Down || from == healthcheck.Down
 	worthEvent := !atVIP || failsOrRecovers

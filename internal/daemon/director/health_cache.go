@@ -11,7 +11,7 @@ import (
 
 const (
 	// cacheInterval is the minimum time between saves of the health cache while verdicts are changing. Unchanged
-	// verdicts are still saved every cacheRefresh, because the file's timestamp is taken as their age.
+	// verdicts are still saved every cacheRefresh, because their age is measured from healthCache.At.
 	cacheInterval = 5 * time.Second
 	cacheRefresh  = time.Minute
 	// cacheShare limits the time spent writing the health cache to about one part in cacheShare, by saving less often

@@ -7,8 +7,8 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 )
 
-// The check that tests a real server through the VIP may run as rarely as once a minute, which is too slow for
-// `undrain --wait`. So while a command keeps asking about that server, the check runs every hurriedEvery.
+// The automatic test of whether a real server answers at the VIP may run as rarely as once a minute, which is too slow
+// for `undrain --wait`. So while a command keeps asking about that server, the test runs every hurriedEvery.
 const (
 	hurriedEvery = time.Second
 	hurryLasts   = 5 * time.Second // counted from the last request; the command asks twice a second
