@@ -25,7 +25,7 @@
 //	Incomplete    stays      it skipped part of its config (which also rules out LastResort and Owner)
 //	NoPreemption  stays      the config has preempt = false
 //	Worse         stays      the master is healthy, and clients would lose something on this node
-//	Stalled       no delay   it has just lost its role in a freeze, and its connections can still survive
+//	Stalled       no delay   it has just lost its role in a first stall, or in a pause that max_pause covers
 //
 // If none matches, the node takes over after the longest of these waits, each of which has a time limit:
 //
@@ -35,8 +35,8 @@
 //	Untested      for the firewall tests on both nodes
 //	NoMessage     for a status message from the master
 //
-// Even then, if the master is running systemd units, the node doesn't preempt. It asks the master to stop them and
-// hand over ([Ask]).
+// Even then, if the master is running systemd units, the node doesn't preempt. It asks the master to stop them and hand
+// over ([Ask]). The exception is a last-resort master that hasn't done so within a minute.
 //
 // # Safeguards only protect a healthy master
 //
