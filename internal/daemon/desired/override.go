@@ -15,7 +15,8 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Override is an operator's manual change to one real server of a service: a drain, a disable or a weight.
+// Override is an operator's manual change to one real server of a service: a drain, a disable or a weight. The same
+// type carries requests to put a node into maintenance; see Overrides.Split.
 type Override = api.OverrideRecord
 
 // Overrides is a list of overrides, with at most one of each kind per real server.

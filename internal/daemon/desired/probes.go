@@ -102,8 +102,8 @@ func revealed(t healthcheck.Target, secrets secret.Values) healthcheck.Target {
 }
 
 // add registers a target for a service, unless an identical one exists, and returns it with its ID. The ID consists of
-// the check's type and address, plus a number if several checks differ only in other respects. nameUses counts the
-// targets for each type and address, to provide that number.
+// the check's type and address, plus a number if a different check already has that type and address. nameUses counts
+// the targets for each type and address, to provide that number.
 func (p *Probes) add(service string, t healthcheck.Target, nameUses map[string]int) healthcheck.Target {
 	id, exists := p.ids[t]
 	if !exists {

@@ -11,8 +11,9 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// RemovedChecks holds the health checks that a real server had when a reload removed it. They keep running while it
-// drains, because the new config's checks might not suit it. The zero value means that it isn't checked.
+// RemovedChecks holds the health checks that a real server had when a reload removed it. While it drains, it's checked
+// with these rather than with the new config's checks, which might not suit it. The zero value means that it isn't
+// checked.
 type RemovedChecks struct {
 	// Targets lists the checks, without IDs, and with placeholders instead of secrets that come from files.
 	Targets []healthcheck.Target `json:"targets"`
