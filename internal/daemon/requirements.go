@@ -33,7 +33,7 @@ func (d Daemon) checkStart(ctx context.Context, cfg *config.Config) error {
 }
 
 // checkFiles checks the config files as they are on disk now. It returns an error if the next start would refuse them
-// or would skip the files in conf.d.
+// or would skip the files in conf.d, or if this host doesn't meet their requirements.
 func (d Daemon) checkFiles(ctx context.Context) error {
 	options := d.Config.DirectorOptions(nil)
 	options.Ahead = true // systemd may pass different credentials to the next start
