@@ -43,7 +43,8 @@ type condition struct {
 func (c condition) offers() bool { return c.why == "" || c.lastResort }
 
 // judge works out whether this node can serve an [[anycast]] block's clients. If there are several reasons why not, a
-// stop or maintenance comes first, then a failure, then anything the node is still waiting for.
+// stop or maintenance comes first, then a failure, then anything the node is still waiting for. A failure that
+// keep_if_all_down tolerates comes last, so that the VIPs aren't offered before the wait is over.
 func (in Inputs) judge(v nodeview.View, block config.Anycast) condition {
 	services := v.Config.ServicesOf(block.Name)
 	down, unknown := in.trackers(v.Config, block)
