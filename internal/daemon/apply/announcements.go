@@ -10,11 +10,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
-// announcements tells the host which VIPs to announce with gratuitous ARP or neighbor advertisements. It remembers when
-// this node became master for each VIP, so that it can start over if the node becomes master again.
+// announcements tells the host which VIPs to announce with gratuitous ARP or neighbor advertisements. It starts the
+// announcements over when a VIP's desired.Role.Epoch changes, as it does at a takeover or because of a second master.
 type announcements struct {
 	host Host
-	// epochs maps each announced VIP to the time when this node became its master. It's nil until set is first called.
+	// epochs maps each announced VIP to its desired.Role.Epoch at the last call to set. It's nil before the first call.
 	epochs map[arp.Target]time.Time
 }
 
@@ -53,8 +53,8 @@ func (a *announcements) add(d desired.State, added []netif.Address) {
 	runtime.Gosched() // let the announcer run right away; see Applier.Set
 }
 
-// set announces the VIPs that d lists, except those that out says may be missing from the host. If this node has become
-// master of a VIP anew since the last call, all announcements start over.
+// set announces the VIPs that d lists, except those that out says may be missing from the host. If any VIP's epoch has
+// changed since the last call, all announcements start over.
 func (a *announcements) set(d desired.State, out *Outcome) {
 	announced := d.Announce
 	epochs := d.Epochs

@@ -39,8 +39,9 @@ import (
 )
 
 const (
-	// Timeout is how long the Applier may work with the kernel without making any progress before it cancels that work.
-	// It doesn't limit the total time, because loading a large IPVS table can take longer.
+	// Timeout is how long the Applier may work with the kernel without making any progress before it cancels that work,
+	// so that a hung kernel can't block it forever. It doesn't limit the total time, because loading a large IPVS table
+	// can take longer.
 	Timeout = 30 * time.Second
 	// retryAfter is how long the Applier waits before it retries changes that have failed.
 	retryAfter = time.Second

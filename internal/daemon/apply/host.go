@@ -25,8 +25,8 @@ type Host interface {
 	// Links reads the host's network interfaces.
 	Links(ctx context.Context) ([]netif.Link, error)
 	// ChangeAddresses prepares to replace haldir's VIPs on the host with the desired ones. The caller carries out the
-	// steps through the returned AddressChange. The map with holds the attributes of VIPs that have any, and senders
-	// lists the interfaces on which the host's own address must come before the VIPs.
+	// steps through the returned AddressChange. The with argument holds the attributes of VIPs that have any, and
+	// senders lists the interfaces on which the host's own address must come before the VIPs.
 	ChangeAddresses(
 		ctx context.Context, desired []netif.Address, with map[netif.Address]netif.Attributes, senders []string,
 	) (netif.AddressChange, error)
