@@ -1,7 +1,7 @@
 // Package connresync fills the gaps in the kernel's IPVS connection sync. The kernel's sync daemons only send a
 // connection when one of its packets passes, so a node that starts later never learns about idle connections, and a
-// takeover would break them. Haldir therefore sends the whole connection table itself from time to time, which this
-// package calls a copy. Package connsync writes the messages.
+// takeover would break them. Haldir therefore sends the whole connection table itself when another node may have missed
+// connections, and before a handover. This package calls that a copy. Package connsync writes the messages.
 //
 // This package only decides, and the director process does the work:
 //
