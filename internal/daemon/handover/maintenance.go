@@ -100,8 +100,9 @@ func (p *Procedures) whyNotRejoin(ctx context.Context) ([]api.Handover, error) {
 }
 
 // awaitStart waits until a "maintenance on" request can start: no other operation is running and, unless force is set,
-// the elections and first health checks are over. On success, the caller holds the TakeTurn lock and must call release.
-// It returns ErrCalledOff if "maintenance off" arrives during the wait.
+// the elections are over. Without force, a master also waits for pending health checks; see awaitChecks. On success,
+// the caller holds the TakeTurn lock and must call release. It returns ErrCalledOff if "maintenance off" arrives during
+// the wait.
 func (p *Procedures) awaitStart(ctx context.Context, force bool) (s Snapshot, release func(), err error) {
 	ctx, leave := p.pending.enter(ctx)
 	defer leave()

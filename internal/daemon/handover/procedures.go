@@ -3,7 +3,8 @@
 //
 // Each of these operations is a "procedure": a method of [Procedures] that waits for the network and therefore runs
 // outside the director's loop. A procedure reads the node's state as a [Snapshot] and acts through the [Node]
-// interface. Only one moves VIPs at a time, namely the one that holds the lock called the "turn".
+// interface. A lock called the "turn" lets only one handover, failback or maintenance change run at a time.
+// [Procedures.PrepareStop] and the withdrawal of anycast VIPs for a shutdown don't wait for it.
 //
 // # The steps of a handover
 //
@@ -118,8 +119,8 @@ func New(n Node, host Host, state *statefile.Folder, env nodeview.Env) *Procedur
 	return &Procedures{node: n, host: host, env: env, state: state, turn: syncx.NewTurn()}
 }
 
-// TakeTurn waits until no other failover, failback or maintenance operation is running, and then blocks new ones until
-// release is called.
+// TakeTurn waits until no other operation, such as a failover, a maintenance change or an upgrade, is running, and then
+// blocks new ones until release is called.
 func (p *Procedures) TakeTurn(ctx context.Context) (release func(), err error) {
 	if err := p.turn.Take(ctx); err != nil {
 		return nil, fmt.Errorf("waiting for another operation: %w", err)
