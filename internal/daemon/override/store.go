@@ -8,8 +8,8 @@
 // # How the nodes agree
 //
 // There's no leader, because an operator must be able to change overrides while one node is down. Instead, every entry
-// has a stamp that's higher than any the node knew when it made the entry. Of two entries with the same service, real
-// server and kind, the one with the higher stamp wins, so the order in which nodes merge doesn't matter.
+// has a stamp, and an operator's command gets a higher one than any that the node knows. Of two entries with the same
+// service, real server and kind, the one with the higher stamp wins, so the order in which nodes merge doesn't matter.
 //
 // That requires keeping some entries that aren't in effect, which this package calls records:
 //
@@ -104,7 +104,7 @@ func (store *Store) Apply(v nodeview.View, order api.Order, by string) ([]journa
 		return nil, err
 	}
 	if !changed {
-		if !order.Here { // record a revocation anyway, because the other node may have the override
+		if !order.Here { // the other node may have the override, so record an undrain or the like anyway
 			revocation := desired.Revocation(v.Config, order, by, v.Now)
 			store.set(slices.Concat(store.active, revocation))
 		}
