@@ -1,6 +1,6 @@
 // Package pairsync keeps nodes that have the same pair key in sync. Such nodes are called "partners", and they send
-// each other requests over TLS; see [Link]. Everything here waits for the network, so it runs outside the director's
-// loop and uses [Node.Visit] to reach the director's state.
+// each other requests over TLS; see [Link]. These requests wait for the network, so they run outside the director's
+// loop and use [Node.Visit] to reach the director's state.
 //
 // # Exchanges
 //
