@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 
@@ -36,7 +37,9 @@ func Director(ctx context.Context, cfg *config.Config) (errs, warnings config.Di
 		passed = kernelFeatures(cfg)
 	}
 	passed = append(passed, segment.passed()...)
-	return nil, slices.Concat(kernelWarnings, segment.warnings(), unitWarnings), passed
+	startsAtBoot := func(unit string) bool { return manager.WaitsForBoot(ctx, unit) }
+	keepalivedWarnings := checkKeepalived(cfg, os.DirFS("/"), startsAtBoot)
+	return nil, slices.Concat(kernelWarnings, segment.warnings(), unitWarnings, keepalivedWarnings), passed
 }
 
 // Kernel checks whether this kernel has the features that a config needs. It returns either errors or warnings.

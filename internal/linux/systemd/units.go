@@ -150,6 +150,16 @@ func (s Systemd) show(ctx context.Context, args ...string) (string, error) {
 	return string(got.Output), nil
 }
 
+// WaitsForBoot reports whether a unit isn't running now but is enabled, so that the next boot will start it. It's false
+// if systemd doesn't answer, as on a host without systemd.
+func (s Systemd) WaitsForBoot(ctx context.Context, unit string) bool {
+	text, _ := s.show(ctx, "--property=LoadState,ActiveState,UnitFileState", unit)
+	properties := strings.Fields(text)
+	has := func(property string) bool { return slices.Contains(properties, property) }
+	stopped := has("ActiveState=inactive") || has("ActiveState=failed")
+	return stopped && has("UnitFileState=enabled") && !has("LoadState=masked")
+}
+
 // Problem explains why a unit cannot follow a virtual router. It returns an empty string if it finds no problem.
 func (s Systemd) Problem(ctx context.Context, unit string) string {
 	text, err := s.show(ctx, "--property=LoadState,UnitFileState", unit)

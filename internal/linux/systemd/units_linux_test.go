@@ -118,6 +118,11 @@ func TestSystemd(t *testing.T) {
 			t.Errorf("problem of %s: %q, want %q", unit, got, want)
 		}
 	}
+	for unit, want := range map[string]bool{"boot.service": true, "good.service": false, "none.service": false} {
+		if got := s.WaitsForBoot(ctx, unit); got != want {
+			t.Errorf("WaitsForBoot(%s) = %v, want %v", unit, got, want)
+		}
+	}
 	survivors := map[string]string{"all.target": "good.service, part.service", "good.timer": "good.service"}
 	for unit, want := range survivors {
 		got := s.Survivors(ctx, unit, nil)
