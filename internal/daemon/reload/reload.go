@@ -196,8 +196,8 @@ func (r *Reloader) filesDifferFrom(c, running *config.Config) bool {
 }
 
 // Refuse builds the response to a reload that failed with the error cause before changing anything. If the request
-// itself is invalid or was canceled, it returns cause as the error. Otherwise the config is at fault, so it lists the
-// mistakes in the result and, except for a dry run, calls RecordRefusal.
+// itself is invalid or was canceled, it returns cause as the error. Otherwise, as when the config has mistakes, it
+// lists the errors in the result and, except for a dry run, calls RecordRefusal.
 func (r *Reloader) Refuse(ctx context.Context, request api.ReconfigureRequest, cause error) (api.ReloadResult, error) {
 	if errors.Is(cause, api.ErrInvalid) || ctx.Err() != nil {
 		return api.ReloadResult{}, cause

@@ -96,8 +96,9 @@ func answered(ctx context.Context, network Network, ifname string, candidates []
 }
 
 // judgeTaken decides what to do about new VIPs that another host already answers for. That's fine if the host may be
-// another node, or is the master of the VIP's virtual router. For each remaining VIP, it returns an error if all nodes
-// are sending status messages, so the host can't be one of them. Otherwise it only returns a warning.
+// another node, or is the master of the VIP's virtual router. For each remaining VIP, it returns an error if there are
+// other nodes and all of them are sending status messages, so the host can't be one of them. Otherwise it only returns
+// a warning.
 func judgeTaken(ctx context.Context, hear HearAdverts, next Candidate) (errs config.Diagnostics, warnings []string) {
 	ofNoNode := func(t Taken) bool { return !otherNodeMayHave(next.Inputs, next.Config, t.Address) }
 	all := withoutJoined(ctx, hear, slicesx.Filter(next.Taken, ofNoNode), next)
