@@ -146,6 +146,9 @@ func (c *checkCommand) run(ctx context.Context) error {
 	mayLinger := sync.OnceValue(func() bool { return !c.director || preflight.MayLinger(relay.Try()) })
 	fmt.Fprint(c.stdout, render.Check(cfg, elections, servedHere(cfg), mayLinger))
 	fmt.Fprint(c.stdout, render.HostChecks(passed))
+	if c.director {
+		fmt.Fprint(c.stdout, render.MissingKey(preflight.MissingKey(cfg, c.config.Folder())))
+	}
 	render.PrintPools(c.stdout, pools, c.paint())
 	if refused {
 		fmt.Fprintf(c.stderr, "The running haldir would refuse to reload this config:\n%s\n",

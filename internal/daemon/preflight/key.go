@@ -1,7 +1,10 @@
 package preflight
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -20,16 +23,27 @@ func AdvertKeys(folder string) ([]secret.Key, error) {
 	return keys, err
 }
 
-// LacksKey warns if adverts are to be signed, and the folder has no usable key. That is no error, because systemd may
-// pass the key to the daemon as a credential.
+// LacksKey warns if the pair key in the config's directory is unusable, or if it's missing although hmac needs it.
+// Neither is an error, because systemd may pass the key to the daemon as a credential.
 func LacksKey(cfg *config.Config, folder string) (warnings config.Diagnostics) {
-	if !cfg.UsesHMAC() {
-		return nil
+	consequence := "haldir can't use the pair key: "
+	_, err := secret.ReadKeys(folder)
+	if cfg.UsesHMAC() {
+		consequence = "haldir won't start unless systemd passes it the pair key: "
+		_, err = AdvertKeys(folder)
 	}
-	_, err := AdvertKeys(folder)
 	if err == nil {
 		return nil
 	}
-	message := "haldir won't start unless systemd passes it the pair key: " + err.Error()
-	return config.Diagnostics{{File: cfg.Files[0], Message: message}}
+	return config.Diagnostics{{File: cfg.Files[0], Message: consequence + err.Error()}}
+}
+
+// MissingKey returns the path of the pair key if there's no key in the config's directory and the config works without
+// one. That's a valid setup, so it's no warning, but the operator may just have forgotten to copy the key.
+func MissingKey(cfg *config.Config, folder string) (path string) {
+	path = filepath.Join(folder, secret.PairKey)
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) || cfg.UsesHMAC() || len(cfg.VRRP) == 0 {
+		return ""
+	}
+	return path
 }

@@ -32,3 +32,22 @@ func TestKeyIsMissedOnlyForSignedAdverts(t *testing.T) {
 		t.Errorf("with a key: %v", got)
 	}
 }
+
+func TestKeyWithoutSignedAdverts(t *testing.T) {
+	folder := t.TempDir()
+	cfg := configtest.Pair("lvs1")
+	cfg.Files = []string{"haldir.toml"}
+	path := filepath.Join(folder, secret.PairKey)
+	if got := MissingKey(cfg, folder); got != path {
+		t.Errorf("without a key, MissingKey = %q, want %s", got, path)
+	}
+
+	testenv.Must(t, os.WriteFile(path, []byte(secret.NewKey()), 0o600))
+	if missing, warnings := MissingKey(cfg, folder), LacksKey(cfg, folder); missing != "" || len(warnings) > 0 {
+		t.Errorf("with a good key, got %q and %v", missing, warnings)
+	}
+	testenv.Must(t, os.Chmod(path, 0o644))
+	if got := LacksKey(cfg, folder); len(got) != 1 {
+		t.Errorf("with a key that everyone can read, got %v, want a warning", got)
+	}
+}
