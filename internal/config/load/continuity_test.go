@@ -113,7 +113,9 @@ func TestMissingInterfacesAreAwaited(t *testing.T) {
 		t.Errorf("a host that is none: %v", other.Warnings)
 	}
 	wanted := []string{
-		`vrrp "edge" interface = "eth1": this host has no interface "eth1" now: haldir waits for it (allowed: lo, eth0, eth10; did you mean "eth0"?)`,
+		`vrrp "edge" interface = "eth1": this host has no interface "eth1" now: haldir waits for it; if another node does have eth1, ` +
+			`use this line on all nodes instead: interface = '{{ GetAllInterfaces | include "network" "192.0.2.0/24" | attr "name" }}' ` +
+			`(allowed: lo, eth0, eth10; did you mean "eth0"?)`,
 		`connection_sync.interface = "eth11": this host has no interface "eth11" now: haldir waits for it (allowed: lo, eth0, eth10; did you mean "eth10"?)`,
 	}
 	for i, want := range wanted {

@@ -185,8 +185,8 @@ func faults() map[string]fault {
 					}
 				}
 			},
-			want: "if the name is wrong, fix the interface setting on lvs1 (which has eth0 and eth1) " +
-				"and run haldir reload there; otherwise set up ens3",
+			want: "if the name is wrong, run haldir check --director on lvs1 (which has eth0 and eth1) " +
+				"to see what to write instead; otherwise set up ens3",
 		},
 		"two masters": {
 			change: func(f *eligibility.Facts) { f.Routers[0].Members[1].Master = true },

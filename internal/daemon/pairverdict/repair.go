@@ -21,8 +21,9 @@ func repairOf(r eligibility.Router, member eligibility.Member, n eligibility.Nod
 	}
 	lacksInterface := len(member.Interfaces) > 0
 	if lacksInterface {
-		const advice = "if the name is wrong, fix the interface setting on %s (which has %s) and run haldir reload " +
-			"there; otherwise set up %s"
+		// Changing the name on that node alone would make the configs differ. The check knows the template that fits both.
+		const advice = "if the name is wrong, run haldir check --director on %s (which has %s) to see what to write " +
+			"instead; otherwise set up %s"
 		return fmt.Sprintf(advice, member.Node, list(member.Interfaces), member.Ineligible.Subjects.First()), false
 	}
 	if step := repairResource(member); step != "" {
