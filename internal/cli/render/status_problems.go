@@ -20,9 +20,9 @@ func whyWarning(s api.Status) string {
 	down := make(map[netip.AddrPort]bool)
 	for _, service := range s.Services {
 		for _, r := range service.Real {
-			all[r.Address] = true
+			all[serverOf(service, r)] = true
 			if r.UnexpectedlyDown() {
-				down[r.Address] = true
+				down[serverOf(service, r)] = true
 			}
 		}
 	}
@@ -40,6 +40,16 @@ func whyWarning(s api.Status) string {
 		return "see the problems below"
 	}
 	return "see the problem below"
+}
+
+// serverOf identifies a real server for counting. The status lists it once for each port that clients use, so its port
+// only tells it apart from others if the config gives it a port of its own.
+func serverOf(service api.ServiceStatus, r api.RealStatus) netip.AddrPort {
+	listen, err := netip.ParseAddrPort(service.Listen)
+	if err == nil && listen.Port() == r.Address.Port() {
+		return netip.AddrPortFrom(r.Address.Addr(), 0)
+	}
+	return r.Address
 }
 
 // downServer is a real server that is down.
