@@ -108,7 +108,7 @@ func judge(got replies, err error, virtual, real netip.Addr) healthcheck.Result 
 		return healthcheck.Result{Outcome: healthcheck.Moot}
 	}
 	detail := fmt.Sprintf("%s does not accept packets for %s, probably because it lacks that address%s",
-		real, virtual, phrase.Remedy("start haldir-realserver there, or run haldir realserver apply"))
+		real, virtual, phrase.Remedy("copy the current config there, and run systemctl reload-or-restart haldir-realserver"))
 	return healthcheck.Result{
 		Outcome: healthcheck.Fail,
 		Reason:  healthcheck.ReasonVIP,
