@@ -31,9 +31,9 @@ type checkCommand struct {
 	configFlags
 	daemonFlags
 	probe     bool
-	director  bool   // check the configuration as a director would
+	director  bool   // check the config as a node would
 	as        string // with --as: the part of the configuration that the candidate file will become, else empty
-	candidate string // with --as: the file to check
+	candidate string // with --as: the config to check
 }
 
 func newCheck(out output) *cobra.Command {

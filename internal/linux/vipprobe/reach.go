@@ -1,7 +1,6 @@
-// Package vipprobe checks whether a real server accepts packets for a virtual address. It sends
-// packets like those that a director forwards with DR or TUN. This host needs neither the IPVS
-// table nor the virtual address for that. To recognise a server that is down, it also sends a
-// packet to the server's own address.
+// Package vipprobe checks whether a real server accepts packets for a VIP. It sends packets like those that a director
+// forwards with DR or TUN. This host needs neither the IPVS table nor the VIP for that. To recognize a server that is
+// down, it also sends a packet to the server's own address.
 package vipprobe
 
 import (
@@ -16,8 +15,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
-// Type is the type of these checks. The Address of a target is the virtual address, and its Real field is the server's
-// own address.
+// Type is the type of these checks. The Address of a target is the VIP, and its Real field is the server's own address.
 const Type = "reach"
 
 // Way is the forwarding method by which packets reach a real server: a tunnel, or DR for the zero value.
@@ -64,23 +62,23 @@ const (
 	refused
 )
 
-// replies are the replies from the virtual address and from the server's own address.
+// replies are the replies from the VIP and from the server's own address.
 type replies struct {
 	virtual, own reply
-	// fromOther means that another machine replied for the virtual address, because the server
-	// forwarded the packet instead of accepting it.
+	// fromOther means that another machine replied for the VIP, because the server forwarded the packet instead of
+	// accepting it.
 	fromOther bool
-	// incomplete means that there was not enough time to wait for a reply from the virtual address.
+	// incomplete means that there was not enough time to wait for a reply from the VIP.
 	incomplete bool
-	// routed means that there is a router between this host and the server. The router might drop replies from the
-	// virtual address to this host, and still pass replies to clients.
+	// routed means that there is a router between this host and the server. The router might drop replies from the VIP
+	// to this host, and still pass replies to clients.
 	routed bool
 }
 
 // errNotApplicable means that this host cannot check the server.
 var errNotApplicable = errors.New("this host cannot check the server")
 
-// judge returns the result of a check. It is a failure only if the cause is certain to be the virtual address.
+// judge returns the result of a check. It is a failure only if the cause is certain to be the VIP.
 func judge(got replies, err error, virtual, real netip.Addr) healthcheck.Result {
 	skipped := errors.Is(err, errNotApplicable) || errors.Is(err, context.Canceled)
 	switch {
@@ -94,7 +92,7 @@ func judge(got replies, err error, virtual, real netip.Addr) healthcheck.Result 
 		return healthcheck.Result{Outcome: healthcheck.Moot}
 	case got.virtual == accepted:
 		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonConnected}
-	case got.virtual == refused && got.own == refused: // the server has the address, but no TCP socket on the port
+	case got.virtual == refused && got.own == refused: // the server has the VIP, but no TCP socket on the port
 		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonAnswered}
 	case got.virtual == refused:
 		detail := fmt.Sprintf("%s refuses connections to %s, but accepts those to its own address%s",
