@@ -99,8 +99,9 @@ func judgeAgent(line string) Result {
 	return r
 }
 
-// agentShare parses a percentage. It accepts and ignores HAProxy's connection limit (maxconn), and returns false
-// for all other words. If the word is no percentage, the share stays as before.
+// agentShare parses one word of an agent's line, and returns the share that applies after it. A percentage sets the
+// share. HAProxy's connection limit (maxconn) is accepted, but leaves the share as before. For any other word,
+// agentShare returns before and false.
 func agentShare(word string, before Share) (Share, bool) {
 	if limit, found := strings.CutPrefix(strings.ToLower(word), "maxconn:"); found {
 		_, err := strconv.ParseUint(limit, 10, 32)

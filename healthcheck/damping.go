@@ -8,8 +8,8 @@ import (
 const (
 	// flapHalfLife is the time after which a fall (a change from up to down) counts only half as much.
 	flapHalfLife = 5 * time.Minute
-	// flapThreshold is the level below which Rise is not raised: two falls, or three with some minutes
-	// between them.
+	// flapThreshold is the Flaps.Level at which damping starts to raise Rise. Two falls stay below it, and so do three
+	// that are several minutes apart.
 	flapThreshold = 2.5
 	// flapLimit is the maximum number of times that Rise is doubled.
 	flapLimit = 3
@@ -32,7 +32,7 @@ func (f Flaps) at(now time.Time) float64 {
 	return f.Level * math.Exp2(-halfLives)
 }
 
-// Fell returns the record after the target went down at the time now.
+// Fell returns f updated for a target that has gone down at now.
 func (f Flaps) Fell(now time.Time) Flaps { return Flaps{Level: f.at(now) + 1, At: now} }
 
 // Rise returns the number of successes after which the target is up again. Normally that is the parameter rise. If the

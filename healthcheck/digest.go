@@ -2,8 +2,8 @@ package healthcheck
 
 import "time"
 
-// Digest reports unchanged verdicts of many targets: only the time and the duration of the last check are
-// new. The lists have the same length.
+// A Digest confirms the verdicts of many targets at once, where nothing has changed but the time and duration of the
+// last check. Its slices are parallel, with one element for each target. See [Runner.Digest].
 type Digest struct {
 	IDs     []string `json:"ids"`
 	Checked []int64  `json:"checked_ms"` // when the last check ended, in milliseconds since 1970

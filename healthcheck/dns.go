@@ -42,7 +42,7 @@ var dnsRecords = map[string]dnsmessage.Type{
 	"TXT":   dnsmessage.TypeTXT,
 }
 
-// DNSRecords returns the legal values of DNS.Record, sorted.
+// DNSRecords returns the valid values of DNS.Record, sorted.
 func DNSRecords() []string { return slices.Sorted(maps.Keys(dnsRecords)) }
 
 // dnsQuery is the query of one check. The answer repeats its ID and its question.

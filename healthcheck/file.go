@@ -21,7 +21,7 @@ type File struct {
 	UpWhen string `json:"up_when,omitempty"`
 }
 
-// FileStates returns the legal values of File.UpWhen.
+// FileStates returns the valid values of File.UpWhen.
 func FileStates() []string { return []string{"absent", "present"} }
 
 func (s File) checker() (Checker, error) {

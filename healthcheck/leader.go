@@ -35,14 +35,15 @@ func isUnclear(status int) bool {
 	return status/100 == 4
 }
 
-// checkLeader makes a check of a target with Leader.
+// checkLeader runs check for a target that has Leader set. If the result means that the server isn't the leader, it
+// becomes a ReasonNotLeader failure that takes effect immediately.
 func checkLeader(ctx context.Context, now time.Time, check Checker, t Target) Result {
 	r := check(ctx, now, t)
 	localhost := netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	checksThisHost := t.Address.Addr() == localhost && t.Source == ""
 	if r.Reason == ReasonRefused && checksThisHost {
 		for _, own := range ownAddresses() {
-			// With this source the check fails if the address has just moved to another host.
+			// Send from the same address, so that the check fails if it's a VIP that has just moved to another node.
 			t.Address = netip.AddrPortFrom(own, t.Address.Port())
 			t.Source = own.String()
 			retried := check(ctx, now, t)

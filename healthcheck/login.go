@@ -69,7 +69,8 @@ func (d *loginDelays) record(now time.Time, t Target, r Result, greeted bool) bo
 	return false
 }
 
-// delayedLogin returns the result of a check without a login. r is the result of connecting.
+// delayedLogin returns the result of a check that skipped the login (see loginDelays), given the result r of
+// connecting. A successful connection passes with a warning.
 func delayedLogin(r Result) Result {
 	if r.Outcome != Pass {
 		return r

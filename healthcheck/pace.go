@@ -12,8 +12,8 @@ const (
 	// that is longer.
 	firstWithin = 250 * time.Millisecond
 	firstEach   = 100 * time.Microsecond
-	// A check is delayed by a random time of up to 1/jitterShare of its interval, so that it does not
-	// synchronise with other periodic events.
+	// A check is delayed by a random time of up to 1/jitterShare of its interval, so that it does not synchronize with
+	// other periodic events.
 	jitterShare = 20
 	// Checks start together at ticks, because each wake-up of the process costs as much as several checks. Ticks are
 	// 1/tickShare of the interval apart, but at most longestTick.

@@ -17,7 +17,7 @@ const (
 	ReasonNotLeader   Reason = "not the leader" // see Target.Leader; the detail holds the answer
 	ReasonRefused     Reason = "connection refused"
 	ReasonTimeout     Reason = "timeout"
-	ReasonUnreachable Reason = "unreachable"              // no route, or no answer to ARP or neighbour solicitations
+	ReasonUnreachable Reason = "unreachable"              // no route, or no answer to ARP or neighbor solicitations
 	ReasonProhibited  Reason = "prohibited"               // a rule or route of this host forbids the connection
 	ReasonClosed      Reason = "closed by the server"     // before it answered
 	ReasonReset       Reason = "reset by the server"      // before it answered

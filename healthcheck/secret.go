@@ -8,7 +8,8 @@ import (
 // hiddenDetail replaces the detail of a failure that might repeat a secret.
 const hiddenDetail = "details are hidden, because the check sends a secret"
 
-// withoutReplies wraps a Checker for targets with Secret.
+// withoutReplies wraps a Checker so that its results don't quote the server, which might repeat a secret. It's used for
+// targets that have Secret set.
 func withoutReplies(check Checker) Checker {
 	return func(ctx context.Context, now time.Time, t Target) Result {
 		return check(ctx, now, t).withoutReply()

@@ -43,7 +43,7 @@ func (s UDP) receive(ctx context.Context, conn net.Conn) Result {
 		return failure(ReasonUnexpected, "got "+quoted(reply[:n]))
 	}
 	r := datagramResult(err)
-	// Silence counts only after the whole timeout, and not if the check was cancelled.
+	// Silence counts only after the whole timeout, and not if the check was canceled.
 	silent := r.Reason == ReasonTimeout && errors.Is(ctx.Err(), context.DeadlineExceeded)
 	if silent && s.SilencePasses {
 		return Result{Outcome: Pass, Reason: ReasonNotRefused}

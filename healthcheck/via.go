@@ -12,12 +12,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
-// directCheckTimeout is the timeout for the second check, which runs if a server does not answer at the virtual
-// address. It is less than abandonAfter.
+// directCheckTimeout is the timeout for the second check, which runs if a server does not answer at the VIP. It is less
+// than abandonAfter.
 const directCheckTimeout = 200 * time.Millisecond
 
-// throughVIP wraps a Checker for targets with a Mark. If a server fails at the virtual address, its own address is
-// checked too. A server that answers only there lacks the virtual address, or cannot be reached at it.
+// throughVIP wraps a Checker for targets with a Mark. If a server fails at the VIP, its own address is checked too. A
+// server that answers only there lacks the VIP, or can't be reached through it.
 func throughVIP(check Checker) Checker {
 	return func(ctx context.Context, now time.Time, t Target) Result {
 		r := check(ctx, now, t)
@@ -54,9 +54,9 @@ func throughVIP(check Checker) Checker {
 // connect connects a "tcp" or "udp" socket to the target. If prepare is not nil, connect first calls it
 // with the socket.
 //
-// With a Mark, connect marks the packets and sends them from the address that this host uses towards the real server.
-// Otherwise the source would be the virtual address, if this host has it. With a Source, connect sends the packets from
-// that address or interface.
+// With a Mark, connect marks the packets and sends them from the address that this host uses toward the real server.
+// Otherwise the source would be the VIP, if this host has it. With a Source, connect sends the packets from that
+// address or interface.
 func connect(ctx context.Context, network string, t Target, prepare func(socket uintptr) error) (net.Conn, error) {
 	d := &net.Dialer{KeepAlive: -1} // no keep-alive probes
 	iface := ""
