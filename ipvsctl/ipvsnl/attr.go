@@ -1,10 +1,3 @@
-// Package ipvsnl accesses the IPVS table of the Linux kernel. It implements ipvsctl.Handle with the generic
-// netlink family "IPVS": the encoding of all attributes (include/uapi/linux/ip_vs.h), the pipelining of
-// requests, and the translation of error numbers, whose meaning depends on the command.
-//
-// A verdict is the kernel's answer to one request: an acknowledgement or an error number.
-//
-// The package never retries. Opening a Handle loads the module ip_vs if possible.
 package ipvsnl
 
 // The family, its version and its commands.

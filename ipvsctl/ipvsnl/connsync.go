@@ -8,7 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// Attributes of a synchronisation daemon.
+// Attributes of a synchronization daemon.
 const (
 	attrDaemon = 3
 

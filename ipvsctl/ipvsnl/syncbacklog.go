@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// ReadSyncBacklog reads how much data waits in the sockets of the synchronisation daemons on a port, in the network
+// ReadSyncBacklog reads how much data waits in the sockets of the synchronization daemons on a port, in the network
 // namespace of the calling thread. It uses the list of UDP sockets, because the kernel does not count the messages.
 func ReadSyncBacklog(port uint16) (ipvsctl.SyncBacklog, error) {
 	const sockets = "/proc/thread-self/net/udp"

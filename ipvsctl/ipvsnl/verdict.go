@@ -49,7 +49,8 @@ func explainCommon(err error) error {
 	return err
 }
 
-// explain translates an error like explainCommon, and puts the text doing before it. It returns nil if err is nil.
+// explain translates err like explainCommon, and prefixes it with doing, which describes the action that failed. It
+// returns nil if err is nil.
 func explain(doing string, err error) error {
 	if err == nil {
 		return nil
