@@ -17,7 +17,7 @@ func Changed(a, b Table) []ServiceKey {
 	return keys
 }
 
-// Of returns the services with the given keys. The table and the keys must be sorted.
+// Of returns the services of t that have the given keys. Both t and keys must be sorted.
 func (t Table) Of(keys []ServiceKey) Table {
 	var out Table
 	for _, key := range keys {

@@ -13,7 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// SyncRole is the role of a synchronisation daemon, numbered as in the kernel.
+// SyncRole is the role of a synchronization daemon, numbered as in the kernel.
 type SyncRole uint8
 
 // The roles. A network namespace has at most one daemon of each role, and may have both.
@@ -42,7 +42,8 @@ const (
 // DefaultSyncGroup is the default multicast group.
 var DefaultSyncGroup = netip.AddrFrom4([4]byte{224, 0, 0, 81})
 
-// SyncDaemon is one of the kernel's two daemons that synchronise the connections of directors.
+// SyncDaemon describes one of the kernel's two sync daemons, which send IPVS connection entries to other nodes and
+// receive theirs.
 type SyncDaemon struct {
 	Role      SyncRole   `json:"role"`
 	Interface string     `json:"interface"` // carries the sync messages; must have an address
@@ -78,11 +79,10 @@ func (d SyncDaemon) String() string {
 	return fmt.Sprintf("the %v sync daemon on %s with id %d", d.Role, d.Interface, d.ID)
 }
 
-// ErrNoDaemon: there is no synchronisation daemon of this role.
+// ErrNoDaemon means that no sync daemon with this role is running.
 var ErrNoDaemon = errors.New("no such sync daemon")
 
-// SyncHandle controls the connection synchronisation of one network namespace. It is safe for
-// concurrent use.
+// SyncHandle controls the connection synchronization of one network namespace. It is safe for concurrent use.
 type SyncHandle interface {
 	// SyncDaemons returns the running daemons, sorted by role.
 	SyncDaemons(ctx context.Context) ([]SyncDaemon, error)
@@ -159,17 +159,17 @@ func foreignDaemonError(wanted, foreign SyncDaemon) error {
 		wanted, foreign, phrase.Remedyf("ipvsadm --stop-daemon %v", foreign.Role))
 }
 
-// SyncSetting is a kernel parameter in net/ipv4/vs for the synchronisation of connections.
+// SyncSetting is a kernel parameter in net/ipv4/vs for the synchronization of connections.
 type SyncSetting struct{ Name, Value string }
 
-// SyncSettings returns the kernel parameters for the synchronisation of connections. The argument refresh is the time
-// after which the kernel sends an active connection again. The argument retries limits the repetitions in between. The
-// argument queue limits the number of waiting messages; zero keeps the kernel's default limit.
+// SyncSettings returns the sysctls for connection sync. The kernel resends an active connection after refresh, and
+// repeats the message up to retries times in between. queue limits the number of messages waiting to be sent; zero
+// keeps the kernel's default.
 func SyncSettings(refresh time.Duration, retries uint8, queue uint32) []SyncSetting {
 	refreshSeconds := int(refresh / time.Second)
 	settings := []SyncSetting{
 		{"sync_version", "1"},
-		// Synchronise by time, not by the number of packets: the kernel then sends each connection as soon as it is
+		// Synchronize by time, not by the number of packets: the kernel then sends each connection as soon as it is
 		// established, and sends quiet connections as often as busy ones.
 		{"sync_threshold", "0 0"},
 		{"sync_refresh_period", strconv.Itoa(refreshSeconds)},
@@ -186,7 +186,7 @@ func SyncSettings(refresh time.Duration, retries uint8, queue uint32) []SyncSett
 	return settings
 }
 
-// SyncBacklog is the amount of data in the sockets of the synchronisation daemons.
+// SyncBacklog is the amount of data in the sockets of the synchronization daemons.
 type SyncBacklog struct {
 	Sockets int // number of sockets
 	// Unsent counts the bytes that wait to be sent. Unread counts the bytes that the backup daemon has not read yet.

@@ -117,7 +117,7 @@ type Connection struct {
 	Dest     netip.AddrPort // the real server
 	State    string         // as the kernel names it, such as "ESTABLISHED"
 	Expires  time.Duration  // time until the entry is deleted unless a packet arrives, in whole seconds
-	// Learned is true if the entry came from another director by synchronisation.
+	// Learned is true if the entry came from another node through connection sync.
 	Learned bool
 }
 

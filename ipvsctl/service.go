@@ -20,8 +20,8 @@ type Service struct {
 	// Persistence is how long a client stays on its real server after its last connection: whole
 	// seconds from 1 s to 31 days. Zero disables persistence.
 	Persistence time.Duration `json:"Persistence"`
-	// Engine is the name of a persistence engine, such as "sip", at most 15 bytes. If it is empty,
-	// clients are recognised by their addresses. It requires Persistence.
+	// Engine is the name of a persistence engine, such as "sip", at most 15 bytes. If it is empty, clients are
+	// recognized by their addresses. It requires Persistence.
 	Engine string `json:"Engine"`
 	// PersistencePrefix is a prefix length, up to 32 or 128. Persistence treats all clients of such a
 	// network as one. Zero means that each address is a client of its own. It requires Persistence.

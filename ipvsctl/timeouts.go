@@ -28,8 +28,9 @@ type HeldTimeouts struct {
 	Set     Timeouts `json:"set"`     // the values that we set
 }
 
-// Plan returns the timeouts to set, and the updated record. A timeout that is no longer desired is restored to its
-// original value, unless another program has changed it in the meantime.
+// Plan compares the desired timeouts with the kernel's live ones. It returns those that have to be set, and h updated
+// to record that. A zero in desired restores the timeout's original value if we changed it earlier, unless another
+// program has changed it since.
 func (h HeldTimeouts) Plan(desired, live Timeouts) (set Timeouts, held HeldTimeouts) {
 	held = h
 	for _, f := range timeoutFields {
@@ -58,8 +59,9 @@ func (h HeldTimeouts) Plan(desired, live Timeouts) (set Timeouts, held HeldTimeo
 	return set, held
 }
 
-// KeepTimeouts sets the desired timeouts, reads them back, and returns those that it had to change. The function save
-// must store the record. It is called before a timeout is changed, and again after a timeout was restored.
+// KeepTimeouts sets the desired timeouts, reads them back, and returns those that it had to change. It also restores
+// timeouts that are no longer desired; see [HeldTimeouts.Plan]. save must store its argument, which you pass as held
+// next time. It's called before any change, so that the original values can't get lost, and again after success.
 func KeepTimeouts(
 	ctx context.Context, h TimeoutHandle, held HeldTimeouts, desired Timeouts, save func(HeldTimeouts) error,
 ) (Timeouts, error) {
