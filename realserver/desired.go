@@ -125,9 +125,9 @@ func (n needs) add(service Service, server netip.AddrPort, ifname string) error 
 	return nil
 }
 
-// hideVIPs keeps the host from using the addresses of other interfaces in ARP. IPv6 needs no setting:
-// neighbour discovery answers only for the addresses of the interface that received
-// the solicitation (RFC 4861, section 7.2.3), and sends from one of them.
+// hideVIPs adds the sysctls that stop the host from using other interfaces' addresses, such as the VIPs, in ARP. IPv6
+// needs no setting: neighbor discovery answers only for the addresses of the interface that received the solicitation
+// (RFC 4861, section 7.2.3), and sends from one of them.
 func (n needs) hideVIPs(service Service, ifname string) {
 	if service.Listen.Addr().Is6() {
 		return
@@ -140,7 +140,7 @@ func (n needs) hideVIPs(service Service, ifname string) {
 	}
 }
 
-// addVIPs puts the virtual addresses of the service on an interface.
+// addVIPs puts the VIPs of the service on an interface.
 func (n needs) addVIPs(service Service, ifname string) {
 	vips := append([]netip.Addr{service.Listen.Addr()}, service.VIPs...)
 	for _, vip := range vips {
@@ -184,7 +184,7 @@ func addNeed[K comparable](m map[K]serviceSet, key K, services ...string) {
 	}
 }
 
-// state returns the collected items as a State. vips are the virtual addresses of the directors.
+// state returns the collected items as a State. vips are the load balancer's VIPs (Cluster.VIPs).
 func (n needs) state(vips []netip.Addr) State {
 	via := slices.SortedFunc(slices.Values(vips), netip.Addr.Compare)
 	via = slices.Compact(via)

@@ -24,9 +24,9 @@ func (e *ForeignAddressError) Error() string {
 		phrase.Remedyf("find that program and stop it, then: %s", cmp.Or(e.removal, "remove the address")))
 }
 
-// checkForeign returns an error for each VIP that another program added. It allows VIPs that a director on this host
-// added. While that director is master, it keeps the VIP on an interface and answers ARP for it. It removes the VIP
-// when it becomes backup. The real server always keeps its own copy of the VIP on Loopback.
+// checkForeign returns an error for each VIP that another program added. If this host is also a node, it allows the
+// VIPs that the director process added: the node keeps those on an interface and answers ARP for them while it's
+// master, and removes them when it becomes a backup. The real server always keeps its own copy of the VIP on Loopback.
 func checkForeign(state State, present []netif.PresentAddress) error {
 	var errs []error
 	seen := map[netif.Address]bool{}
@@ -45,5 +45,5 @@ func checkForeign(state State, present []netif.PresentAddress) error {
 	return errors.Join(errs...)
 }
 
-// byDirector reports whether a director on this host added the address.
+// byDirector reports whether this host's director process added the address.
 func byDirector(p netif.PresentAddress) bool { return p.Proto == netif.Protocol && !p.Ours }

@@ -25,7 +25,7 @@ const (
 	sweepInterval = 500 * time.Millisecond
 	// fullInterval is how often the Keeper checks everything.
 	fullInterval = 10 * time.Second
-	// stampInterval is how often the Keeper checks for a changed configuration.
+	// stampInterval is how often the Keeper checks for a changed config.
 	stampInterval = time.Second
 	// retryDelay is the pause after a failure. The Keeper also pauses after a repair, in case another program undoes
 	// the repair.
@@ -37,32 +37,31 @@ const (
 	drainPoll = 200 * time.Millisecond
 )
 
-// Keeper applies the configuration of a real server to this host and keeps it applied. It
-// repairs changes by other programs, and applies changes of the configuration and of the
-// host's own addresses. Runner and Load are required.
+// Keeper applies the config of a real server to this host and keeps it applied. It repairs changes by other programs,
+// and applies changes of the config and of the host's own addresses. Runner and Load are required.
 type Keeper struct {
 	Runner *Runner
-	// Load reads and validates the configuration.
+	// Load reads and validates the config.
 	Load func() (Cluster, error)
-	// Stamp returns a string that changes whenever the configuration files change. If Stamp is nil,
-	// Run reads the configuration again only on request.
+	// Stamp returns a string that changes whenever the config files change. If Stamp is nil, Run reads the config again
+	// only on request.
 	Stamp func() (string, error)
 	// Host reads the addresses of this host. Nil means ReadHost.
 	Host func() (Host, error)
 	// Watch calls the function changed whenever a link or address on this host changes, until ctx ends. That function
 	// does not block. If Watch is nil, the Keeper watches the kernel's events.
 	Watch func(ctx context.Context, changed func()) error
-	// Leave keeps the host set up after Run has ended.
+	// Leave keeps the host set up after Run returns. Otherwise Run undoes the setup.
 	Leave bool
-	// Drain is the longest time that Run waits for open connections when it ends.
+	// Drain is how long Run waits, at most, for open connections to finish once its context is done.
 	Drain time.Duration
 
 	// Run calls these functions, which may be nil.
 
-	Ready     func()       // after the first setup, and after each attempt to read the configuration again
+	Ready     func()       // after the first setup, and after each attempt to read the config again
 	Tell      func(string) // with each new human-readable summary
 	Draining  func()       // before waiting for connections
-	Reloading func()       // before reading the configuration again
+	Reloading func()       // before reading the config again
 	Alive     func()       // twice a second, unless Run hangs
 }
 
@@ -95,7 +94,7 @@ func (k Keeper) withDefaults() *Keeper {
 type keeperRun struct {
 	*Keeper
 	log          *slog.Logger
-	cluster      Cluster   // the latest valid configuration
+	cluster      Cluster   // the latest valid config
 	stamp        string    // the result of Stamp before the latest call of Load
 	state        State     // what the host should have; it may not have it yet after a failure
 	record       Record    // the status that report saves
@@ -105,9 +104,9 @@ type keeperRun struct {
 	stampedAt    time.Time // the last call of Stamp
 }
 
-// Run keeps the host set up until ctx ends. A signal on the channel reload makes Run read the configuration again. At
-// the end it drains and undoes everything, depending on Drain and Leave. It returns an error if the first
-// configuration is invalid or cannot be applied. Later failures are logged, shown in the Record, and retried.
+// Run keeps the host set up until ctx ends. A signal on the channel reload makes Run read the config again. At the end
+// it drains and undoes everything, depending on Drain and Leave. It returns an error if the first config is invalid or
+// cannot be applied. Later failures are logged, shown in the Record, and retried.
 func (k *Keeper) Run(ctx context.Context, reload <-chan os.Signal) error {
 	if k.Runner == nil || k.Load == nil {
 		return errors.New("realserver: Keeper without Runner or Load")
@@ -152,7 +151,7 @@ func (k *Keeper) Run(ctx context.Context, reload <-chan os.Signal) error {
 	}
 }
 
-// begin loads and applies the first configuration.
+// begin loads and applies the first config.
 func (k *keeperRun) begin(ctx context.Context, now time.Time) error {
 	stamp, err := k.Stamp()
 	if err != nil {
@@ -197,7 +196,7 @@ func (k *keeperRun) desired() (State, error) {
 func (k *keeperRun) tick(ctx context.Context, now time.Time) {
 	if now.Sub(k.stampedAt) >= stampInterval {
 		k.stampedAt = now
-		// Ignore errors: an editor may be replacing the file.
+		// Ignore errors: an editor may be replacing the config file.
 		if stamp, err := k.Stamp(); err == nil && stamp != k.stamp {
 			k.reload(ctx, now)
 			return
@@ -210,7 +209,7 @@ func (k *keeperRun) tick(ctx context.Context, now time.Time) {
 	k.check(ctx, now, full)
 }
 
-// reload reads and applies the configuration. An invalid one changes nothing.
+// reload reads and applies the config. An invalid one changes nothing.
 func (k *keeperRun) reload(ctx context.Context, now time.Time) {
 	k.Reloading()
 	defer k.Ready()
@@ -234,7 +233,7 @@ func (k *keeperRun) reload(ctx context.Context, now time.Time) {
 	k.applyChanges(ctx, now, always)
 }
 
-// fullCheck is the value of the parameter full that makes check verify everything.
+// fullCheck is the value of check's full parameter that makes it verify everything.
 const fullCheck = true
 
 // check verifies the host and repairs it. If full is false, it checks only the items whose changes Watch does not
@@ -286,9 +285,8 @@ const (
 	ifChanged = false
 )
 
-// applyChanges computes the State for the current configuration and addresses. It applies that State if it has
-// changed, or if the parameter force is true. It returns false if there was nothing to do; the caller must then still
-// verify the host.
+// applyChanges computes the State for the current config and addresses. It applies that State if it has changed, or if
+// the parameter force is true. It returns false if there was nothing to do; the caller must then still verify the host.
 func (k *keeperRun) applyChanges(ctx context.Context, now time.Time, force bool) (handled bool) {
 	next, err := k.desired()
 	if err != nil {

@@ -18,8 +18,8 @@ type Kernel interface {
 	ApplySysctls(record string, want []netif.Sysctl) ([]netif.SysctlChange, error)
 	RestoreSysctls(record string) (netif.SysctlRestore, error)
 
-	// ReadAddresses lists all addresses. Our addresses have haldir's tag and are on an interface
-	// that Owns accepts. On other interfaces, that tag marks the addresses of a director.
+	// ReadAddresses lists all addresses. Our addresses have haldir's tag and are on an interface that Owns accepts. On
+	// other interfaces, that tag marks the addresses that the director process added.
 	ReadAddresses(ctx context.Context) ([]netif.PresentAddress, error)
 	// ReconcileAddresses adds the desired addresses and removes our other ones.
 	ReconcileAddresses(ctx context.Context, desired []netif.Address) (netif.AddressResult, error)
@@ -35,8 +35,8 @@ type Kernel interface {
 	ReadRedirects(ctx context.Context) (netif.Redirects, error)
 	SetRedirects(ctx context.Context, want []netif.Redirect) error
 
-	// These methods do the same for clamps and silences. CanSilence reports whether this kernel supports
-	// silences.
+	// These methods read and replace the rules for each [Clamp] and [Silence]. CanSilence reports whether this kernel
+	// supports silences.
 	ReadClamps(ctx context.Context) (netif.Clamps, error)
 	SetClamps(ctx context.Context, want []netif.Clamp) error
 	ReadSilences(ctx context.Context) (netif.Silences, error)
@@ -50,8 +50,7 @@ type Kernel interface {
 
 	// ReplyWays returns the routes that replies from an address of this host to clients would take.
 	ReplyWays(ctx context.Context, from netip.Addr) ([]netif.Route, error)
-	// Claimants returns the MAC addresses of other machines in the segment that have the
-	// address.
+	// Claimants returns the MAC addresses of other hosts on the segment that have the address.
 	Claimants(ctx context.Context, ifname string, addr netip.Addr) ([]string, error)
 	// Connections lists the open TCP connections.
 	Connections(ctx context.Context) ([]netif.Connection, error)
@@ -87,7 +86,7 @@ func (hostKernel) ReconcileAddresses(ctx context.Context, desired []netif.Addres
 	return ourAddresses().Reconcile(ctx, desired)
 }
 
-// probeTimeout is longer than any machine in a segment needs to answer.
+// probeTimeout is longer than any host on a segment needs to answer.
 const probeTimeout = 250 * time.Millisecond
 
 func (hostKernel) Claimants(ctx context.Context, ifname string, addr netip.Addr) ([]string, error) {

@@ -1,10 +1,3 @@
-// Package realserver sets up a host as a real server: it derives what the host
-// needs for DR, TUN, NAT and SNAT, applies and verifies it, and restores the previous
-// state.
-//
-// It changes only what it tagged or recorded on this host. If another program set an address, link state or sysctl,
-// the package reports that and never takes the setting over. A Runner applies a State once. A Keeper keeps running
-// and repairs changes.
 package realserver
 
 import (
@@ -75,10 +68,9 @@ func ReadHost() (Host, error) {
 // Cluster is what Desired needs to know about the load balancer.
 type Cluster struct {
 	Services []Service
-	// VIPs are the virtual addresses of the directors. The replies of NAT services
-	// must leave through one of them.
+	// VIPs are the load balancer's VIPs. The replies of NAT services must leave through one of them.
 	VIPs []netip.Addr
-	// Directs is true if this host is also a director.
+	// Directs is true if this host is also one of the load balancer's nodes.
 	Directs bool
 }
 
@@ -88,11 +80,11 @@ type Service struct {
 	Protocol string // "tcp", "udp" or "sctp"
 	Forward  string // "dr", "tun", "nat" or "snat"
 	Listen   netip.AddrPort
-	// VIPs are further virtual addresses, for a firewall-mark service.
+	// VIPs are further VIPs, for a firewall-mark service.
 	VIPs []netip.Addr
 	Real []netip.AddrPort // port zero means the port of Listen
-	// Redirect applies only to DR. If it is true, the real servers do not get the virtual address. Instead, they
-	// redirect packets for that address to a local port.
+	// Redirect applies only to DR. If it is true, the real servers do not get the VIP. Instead, they redirect packets
+	// for that address to a local port.
 	Redirect bool
 	Tunnel   Tunnel // with forward "tun"
 }

@@ -11,8 +11,8 @@ import (
 type Record struct {
 	PID   int       `json:"pid"`
 	Since time.Time `json:"since"`
-	// Loaded is when the Keeper read the current configuration, and Applied is when the Keeper last applied and
-	// verified that configuration.
+	// Loaded is when the Keeper read the current config, and Applied is when the Keeper last applied and verified that
+	// config.
 	Loaded   time.Time `json:"loaded"`
 	Applied  time.Time `json:"applied"`
 	Services []string  `json:"services"`
@@ -22,12 +22,12 @@ type Record struct {
 	Repairs    int       `json:"repairs"`
 	Repaired   string    `json:"repaired,omitempty"`
 	RepairedAt time.Time `json:"repaired_at,omitzero"`
-	// Problem is the reason why the host differs from the configuration, if it does.
+	// Problem is the reason why the host differs from the config, if it does.
 	Problem      string    `json:"problem,omitempty"`
 	ProblemSince time.Time `json:"problem_since,omitzero"`
-	// Lost lists what cannot be restored because a record was damaged.
+	// Lost lists what cannot be restored because an undo record in Runner.StateDir was damaged.
 	Lost []string `json:"lost,omitempty"`
-	// Refused explains why the newest configuration was rejected. It is empty if the configuration was accepted.
+	// Refused explains why the newest config was rejected. It is empty if the config was accepted.
 	Refused   string    `json:"refused,omitempty"`
 	RefusedAt time.Time `json:"refused_at,omitzero"`
 }

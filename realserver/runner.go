@@ -20,8 +20,8 @@ import (
 
 // Runner applies a State to this host, verifies it, and undoes it.
 //
-// It saves the previous sysctls and tunnels in StateDir before the first change. It
-// recognises its own addresses by their tag in the kernel.
+// It saves the previous sysctls and tunnels in StateDir before the first change. It recognizes its own addresses by
+// their tag in the kernel.
 type Runner struct {
 	// StateDir is a directory that a reboot clears, such as /run/haldir. Apply creates it
 	// if necessary.
@@ -31,8 +31,7 @@ type Runner struct {
 	// SourceReplaced reports whether a rule on the director replaces the source of requests to an address of this host.
 	// Verify calls it if replies from that address do not leave through the director. It may be nil.
 	SourceReplaced func(ctx context.Context, server netip.Addr) bool
-	// Lost lists what cannot be restored because a record was damaged. Apply and Remove
-	// add to it.
+	// Lost lists what cannot be restored because an undo record in StateDir was damaged. Apply and Remove add to it.
 	Lost []string
 }
 
@@ -57,7 +56,7 @@ func (r *Runner) file(name string) string { return filepath.Join(r.StateDir, nam
 // nil only after it has verified every item. It can be repeated at any time, even after a crash in the middle of a
 // call.
 //
-// If this host is not yet a real server and another program has added one of the addresses, Apply changes nothing and
+// If this host is not yet a real server and another program has added one of the VIPs, Apply changes nothing and
 // returns a *ForeignAddressError. After any other failure on such a host, it undoes its changes. On a host that is a
 // real server already, it undoes nothing.
 func (r *Runner) Apply(ctx context.Context, state State) error {
@@ -91,7 +90,7 @@ func (r *Runner) apply(ctx context.Context, state State) error {
 	if wasRealServer {
 		return err
 	}
-	// Undo even if the failure is that ctx was cancelled.
+	// Undo even if the failure is that ctx was canceled.
 	if undoErr := r.remove(context.WithoutCancel(ctx)); undoErr != nil {
 		return fmt.Errorf("%w; undoing the changes failed too: %w", err, undoErr)
 	}

@@ -12,8 +12,8 @@ import (
 // tunnel devices.
 const Loopback = "lo"
 
-// Owns reports whether real servers use this interface for their VIPs. A director on the same
-// host ignores such interfaces.
+// Owns reports whether real servers use this interface for their VIPs. If the host is also a node, its director process
+// ignores such interfaces.
 func Owns(ifname string) bool {
 	return ifname == Loopback || slices.Contains(netif.TunnelDevices(), ifname)
 }
@@ -37,10 +37,10 @@ type State struct {
 	Redirects []Redirect `json:"redirects"`
 	// Clamps lists the rules that make clients send segments that fit into the tunnels.
 	Clamps []Clamp `json:"clamps"`
-	// Silences lists the rules that keep the IPv4 VIPs out of ARP. They are set before any VIP is added. A
-	// host that is also a director has none, because the master must answer ARP.
+	// Silences lists the rules that keep the IPv4 VIPs out of ARP. They are set before any VIP is added. A host that is
+	// also a node has none, because the master must answer ARP.
 	Silences []Silence `json:"silences"`
-	// Directs is true if this host is also a director, which may have the VIPs on its
+	// Directs is true if this host is also one of the load balancer's nodes, and so may hold the VIPs on its other
 	// interfaces.
 	Directs bool `json:"directs"`
 	// Replies are the routes that replies must take. They are verified, never set.
@@ -82,13 +82,14 @@ type Redirect struct {
 	Services []string `json:"services"`
 }
 
-// Clamp is a rule that makes clients send smaller segments.
+// Clamp is a rule that lowers the TCP MSS for a VIP, so that clients send segments that fit into the tunnel.
 type Clamp struct {
 	netif.Clamp
 	Services []string `json:"services"`
 }
 
-// Silence is a rule that drops outgoing ARP packets with a VIP.
+// Silence is a rule that drops outgoing ARP packets whose sender is a VIP, so that neighbors don't learn this host's
+// MAC address for it.
 type Silence struct {
 	netif.Silence
 	Services []string `json:"services"`

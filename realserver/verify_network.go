@@ -14,8 +14,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// claimFindings checks that no other machine in the segment uses one of this host's real-server addresses. The
-// director could otherwise send packets to that machine.
+// claimFindings checks that no other host on the segment uses one of this host's real-server addresses. The director
+// could otherwise send packets to that host.
 func (r *Runner) claimFindings(ctx context.Context, state State) ([]Finding, error) {
 	all := make([]Finding, len(state.Own))
 	errs := make([]error, len(state.Own))
