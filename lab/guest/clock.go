@@ -6,7 +6,7 @@ import (
 	"github.com/haldir-lb/haldir/lab/internal/tsc"
 )
 
-// clock is the source of the guest's time.
+// clock is the source of the VM's time.
 type clock struct {
 	qemuFlags []string
 	tscKHz    int64 // the frequency of the time stamp counter; zero if it is unknown
@@ -29,16 +29,16 @@ func hostClock() clock {
 }
 
 // instructionClock counts 4 ns for each instruction, which is less than a tenth of the speed of a real processor. The
-// real-time clock keeps the time of the host, because it has to wake a suspended guest, which executes nothing.
+// real-time clock keeps the time of the host, because it has to wake a suspended VM, which executes nothing.
 func instructionClock() clock {
 	return clock{
 		qemuFlags: []string{"-accel", "tcg,thread=single", "-icount", "shift=2,sleep=off"},
-		tscKHz:    1_000_000, // QEMU counts the nanoseconds of the guest
+		tscKHz:    1_000_000, // QEMU counts the nanoseconds of the VM
 	}
 }
 
-// tscParameter returns the kernel parameter with the frequency of the time stamp counter, which the
-// guest cannot measure reliably.
+// tscParameter returns the kernel parameter with the frequency of the time stamp counter, which the VM cannot measure
+// reliably.
 func (c clock) tscParameter() string {
 	if c.tscKHz == 0 {
 		return ""

@@ -164,7 +164,7 @@ func (c *command) runProgram(ctx context.Context, name string, args []string) (i
 	return result.ExitStatus(), err
 }
 
-// runTests builds the tests of all packages, runs them in one guest and prints each result like go test. It returns the
+// runTests builds the tests of all packages, runs them in one VM and prints each result like go test. It returns the
 // exit status.
 func (c *command) runTests(ctx context.Context, flags []string) (status int, err error) {
 	o := c.options

@@ -6,8 +6,8 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest/internal/pid1"
 )
 
-// Dispatch runs the guest's init if this process was started as that init. It then returns the exit status and true.
-// Every executable that calls RunAll must call Dispatch first in main or TestMain:
+// Dispatch runs the VM's init if this process was started as that init. It then returns the exit status and true. Every
+// executable that calls RunAll must call Dispatch first in main or TestMain:
 //
 //	if status, ok := guest.Dispatch(); ok {
 //		os.Exit(status)
@@ -20,6 +20,6 @@ func Dispatch() (status int, ok bool) {
 	if !isInit {
 		return 0, false
 	}
-	pid1.Run() // the guest ends with process 1
+	pid1.Run() // the VM ends with process 1
 	return 1, true
 }

@@ -2,5 +2,5 @@
 
 package guest
 
-// Dispatch returns false, because guests run only Linux.
+// Dispatch returns false, because VMs run only Linux.
 func Dispatch() (status int, ok bool) { return 0, false }

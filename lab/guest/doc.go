@@ -1,11 +1,31 @@
-// Package guest runs programs on a Linux kernel with ip_vs under QEMU, for machines whose own
-// kernel lacks it.
+// Package guest runs programs in a test VM whose Linux kernel has the ip_vs module. Use it when the host's own
+// kernel lacks IPVS (see [Needed]), or to test against another kernel version. Nothing else in the package is
+// specific to load balancing.
 //
-// The kernel is a Debian cloud kernel, which is downloaded but not installed. The init process
-// is the running executable itself (see Dispatch). The root file system is an initramfs with
-// the kernel's network modules and Options.Files. The processor is emulated, so the host needs
-// no virtualisation, but programs run a few times slower. The guest has no disk, and no network
-// except its own loopback.
+// The VM runs under QEMU with an emulated processor. The host therefore needs no virtualization support, but
+// programs run a few times slower. The host must be Linux on x86-64. The VM has no disk, and no network apart from
+// its own loopback interface.
 //
-// The package is independent of load balancing.
+// # Running programs
+//
+//  1. Call [Dispatch] first thing in main or TestMain. Your own executable serves as the VM's init process, and
+//     Dispatch takes over when it's started that way.
+//  2. List what the VM needs in [Options.Files]. [Files.AddProgram] adds an installed program with its shared
+//     libraries.
+//  3. Call [Run] for one program, or [RunAll] to run a [Step] for each of several programs in the same VM.
+//     [TestStep] builds the step for a Go package's tests.
+//  4. Check both the error and the [Result]. An error means that the VM failed, while the Result tells you whether
+//     the program did.
+//
+// A program can call [Inside] to find out whether it's running in the VM. [Main] implements the guestrun command,
+// which does all of this from the shell.
+//
+// # The kernel and root file system
+//
+// Before booting, Run and RunAll call [Prepare]. It downloads a Debian cloud kernel and unpacks it into a cache (see
+// [CacheVariable]) without installing it. As root, it also installs QEMU and kmod if they're missing. The first run
+// can take minutes, so set [Options.Progress] to show what's happening.
+//
+// The root file system is an initramfs that's built for each run. It contains your executable, the kernel's network
+// modules and Options.Files.
 package guest

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// Files maps paths in the guest to the host paths that provide their contents. A directory includes everything below
-// it. A host path can be a symbolic link, which is followed; links below a directory are copied. In the guest /bin,
-// /sbin, /lib and /lib64 are links to the directories in /usr.
+// Files maps paths in the VM to the host paths that provide their contents. A directory includes everything below it. A
+// host path can be a symbolic link, which is followed; links below a directory are copied. In the VM /bin, /sbin, /lib
+// and /lib64 are links to the directories in /usr.
 type Files map[string]string
 
 // AddProgram adds an installed program at its own path, with its interpreter and shared libraries. A name without a

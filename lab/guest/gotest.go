@@ -9,18 +9,17 @@ import (
 	"strings"
 )
 
-// sourceDir contains the package directories in the guest.
+// sourceDir contains the package directories in the VM.
 const sourceDir = "/src"
 
-// required lists what the guest provides, so that tests cannot skip for lack of it.
+// required lists what the VM provides, so that tests cannot skip for lack of it.
 const required = "HALDIR_TEST_REQUIRE=root,ipvs"
 
 // ErrNoTests means that a package has no tests.
 var ErrNoTests = errors.New("no test files")
 
-// TestStep builds a package's tests in dir and adds them to the guest's files, with the
-// package's testdata and the module's examples, units and manual. It returns the step that runs them like go test, in
-// the package's directory.
+// TestStep builds a package's tests in dir and adds them to the VM's files, with the package's testdata and the
+// module's examples, units and manual. It returns the step that runs them like go test, in the package's directory.
 func TestStep(ctx context.Context, progress Progress, files Files, pkg, dir string, flags []string) (Step, error) {
 	const format = "{{.ImportPath}}\n{{.Dir}}\n{{with .Module}}{{.Path}}\n{{.Dir}}{{end}}"
 	listed, err := run(ctx, "", "go", "list", "-f", format, pkg)

@@ -30,8 +30,8 @@ var emptyDirs = [...]string{
 	"/usr/bin", "/usr/sbin", "/usr/lib", "/usr/lib64", "/var/cache", "/var/lib", "/var/log", "/var/tmp",
 }
 
-// hostTables lists the host's files with user names, protocol names and library paths. The guest gets a copy of each
-// file that exists.
+// hostTables lists the host's files with user names, protocol names and library paths. The VM gets a copy of each file
+// that exists.
 var hostTables = [...]string{
 	"/etc/group", "/etc/ld.so.cache", "/etc/nsswitch.conf", "/etc/passwd", "/etc/protocols", "/etc/services",
 }
@@ -46,7 +46,7 @@ type entry struct {
 // symlink returns a symbolic link.
 func symlink(target string) entry { return entry{mode: fs.ModeSymlink | fs.ModePerm, text: target} }
 
-// image is the guest's root file system, by path. It has no entry for the root itself.
+// image is the VM's root file system, by path. It has no entry for the root itself.
 type image map[string]entry
 
 // newImage creates the root file system. It contains the given executable as init, the kernel's modules and the
@@ -88,7 +88,7 @@ func newImage(executable string, kernel Kernel, files Files) (image, error) {
 	return img, nil
 }
 
-// Self returns the guest's path of the executable that calls RunAll.
+// Self returns the VM's path of the executable that calls RunAll.
 func Self(executable string) string { return programDir + filepath.Base(executable) }
 
 // add adds a file or directory of the host.

@@ -30,11 +30,11 @@ const cacheVersion = "v2"
 
 const qemuProgram = "qemu-system-x86_64"
 
-// supported is true if the guest can run the programs of this machine.
+// supported is true if the VM can run the programs of this machine.
 const supported = runtime.GOOS == "linux" && runtime.GOARCH == "amd64"
 
-// ErrUnprepared means that the guest lacks something that could not be installed. The first line of the message names
-// that, and further lines have the details. Remedy returns the command that helps.
+// ErrUnprepared means that something the VM needs is missing and couldn't be installed. The first line of the message
+// says what, and further lines give the details. [Remedy] returns a command to suggest.
 var ErrUnprepared = errors.New("can't set up the VM")
 
 // Kernel is an unpacked kernel.
@@ -82,7 +82,7 @@ func Prepare(ctx context.Context, series string, progress Progress) (Kernel, err
 	return openKernel(filepath.Join(cache, series))
 }
 
-// lock waits until no other process prepares a guest, because apt fails while another apt runs. If it cannot create the
+// lock waits until no other process prepares a VM, because apt fails while another apt runs. If it cannot create the
 // lock file, it does not wait: a read-only cache may already have the kernel, and if not, fetchKernel reports the
 // reason.
 func lock(ctx context.Context, progress Progress) (unlock func()) {
@@ -130,7 +130,7 @@ func cacheDir() (string, error) {
 
 // openKernel opens an unpacked kernel. It returns fs.ErrNotExist if there is none.
 func openKernel(dir string) (Kernel, error) {
-	// The name of a series is a link, which can change while a guest runs.
+	// The name of a series is a link, which can change while a VM runs.
 	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		return Kernel{}, err

@@ -21,7 +21,7 @@ import (
 // logLines is the number of lines of the kernel log in an error.
 const logLines = 80
 
-// panicIfStuck ends a guest whose processor has been stuck in the kernel for a minute, which is twice the threshold.
+// panicIfStuck ends a VM whose processor has been stuck in the kernel for a minute, which is twice the threshold.
 const panicIfStuck = "softlockup_panic=1 watchdog_thresh=30"
 
 // The additional file descriptors of QEMU.

@@ -2,8 +2,8 @@ package guest
 
 import "os"
 
-// Remedy returns a line for the shell that repeats a command, which could not install a guest or other packages. A
-// comment names what has to change first.
+// Remedy returns the shell line to suggest after command has failed to install the VM's software or other packages.
+// That's the command again, with sudo if it's needed, or with a shell comment that says what has to change first.
 func Remedy(command string) string {
 	this := system{
 		root:      os.Geteuid() == 0,

@@ -16,7 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
 )
 
-// Options configures the guest and its programs.
+// Options configures the VM and its programs.
 type Options struct {
 	// Args, Dir and Terminal describe the program of Run, like the fields of a Step. RunAll ignores them.
 	Args     []string
@@ -35,7 +35,7 @@ type Options struct {
 	// CoarseTimers lets timers expire only at a tick of the kernel, every 4 ms. That saves many interrupts and context
 	// switches, which are slow under emulation.
 	CoarseTimers bool
-	// InstructionClock advances the guest's time by the instructions that it executes, and skips the time in which it is
+	// InstructionClock advances the VM's time by the instructions that it executes, and skips the time in which it is
 	// idle. Its programs then cannot notice that the host is slow, busy or paused. It needs CPUs to be 1.
 	InstructionClock bool
 	// NoMemoryCgroup saves the kernel from accounting for every page. systemd then can't notice OOM kills.
@@ -43,9 +43,9 @@ type Options struct {
 
 	// BootTimeout limits the boot, with its repetitions; default 100 seconds. The time before Begin does not count.
 	BootTimeout time.Duration
-	// Begin delays the first program until the channel is closed. Until then the guest is prepared and booted with the
-	// lowest priority, so that it does not disturb other programs. If Begin is nil, there is no delay, and the guest
-	// boots with normal priority.
+	// Begin delays the first program until the channel is closed. Until then the VM is prepared and booted with the
+	// lowest priority, so that it does not disturb other programs. If Begin is nil, there is no delay, and the VM boots
+	// with normal priority.
 	Begin <-chan struct{}
 
 	Stdout, Stderr io.Writer // get the programs' output immediately; nil discards it
@@ -55,8 +55,8 @@ type Options struct {
 	OnResult       func(Result) // called when a step has ended
 }
 
-// Step is one of several programs in the same guest. Its Timeout overrides that of Options, and its Env is
-// added to that of Options.
+// Step is one of several programs in the same VM. Its Timeout overrides that of Options, and its Env is added to that
+// of Options.
 type Step = wire.Step
 
 // Terminal is the size of a terminal, in characters.
@@ -74,8 +74,8 @@ var (
 	ErrClock   = errors.New("the VM's clock is wrong")
 )
 
-// Run is like RunAll for one program, that of Options.Args. An error means that the guest failed; the Result shows
-// whether the program failed.
+// Run is like RunAll for one program, that of Options.Args. An error means that the VM failed; the Result shows whether
+// the program failed.
 func Run(ctx context.Context, o Options) (Result, error) {
 	if len(o.Args) == 0 {
 		return Result{}, errors.New("guest options: no program in Args")
@@ -88,15 +88,15 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	return results[0], nil
 }
 
-// RunAll boots a guest, runs several programs in it, one after another, and ends the guest. The programs share the
-// state of the kernel. When a program ends, its remaining processes are killed. A Result shows whether a program
-// failed. If the guest fails, RunAll returns the results so far, and an error.
+// RunAll boots a VM, runs several programs in it, one after another, and ends the VM. The programs share the state of
+// the kernel. When a program ends, its remaining processes are killed. A Result shows whether a program failed. If the
+// VM fails, RunAll returns the results so far, and an error.
 func RunAll(ctx context.Context, o Options, steps []Step) (results []Result, err error) {
 	return RunSeq(ctx, o, slices.Values(steps))
 }
 
-// RunSeq is like RunAll, but takes a step from the sequence only when the guest is ready for it. So several guests can
-// share one queue.
+// RunSeq is like RunAll, but takes a step from the sequence only when the VM is ready for it. So several VMs can share
+// one queue.
 func RunSeq(ctx context.Context, o Options, steps iter.Seq[Step]) (results []Result, err error) {
 	if o.Begin == nil {
 		return runAll(ctx, o, steps)
@@ -138,14 +138,15 @@ func runAll(ctx context.Context, o Options, steps iter.Seq[Step]) ([]Result, err
 	})
 }
 
-// maxBootAttempts is the maximum number of attempts to boot a guest. Emulation sometimes fails; a broken
-// kernel fails each time.
+// maxBootAttempts is the maximum number of attempts to boot a VM. Emulation sometimes fails; a broken kernel fails each
+// time.
 const maxBootAttempts = 3
 
-// errBootTimeout is the ErrBoot of a guest that has used up its time, which follows in the message.
+// errBootTimeout is the ErrBoot for a VM that has used up Options.BootTimeout. Callers append the timeout to the
+// message.
 var errBootTimeout = fmt.Errorf("%w within", ErrBoot)
 
-// untilBooted repeats boot if the kernel panics or QEMU ends before the guest is ready.
+// untilBooted repeats boot if the kernel panics or QEMU ends before the VM is ready.
 func untilBooted(boot func() (ready bool, results []Result, err error)) ([]Result, error) {
 	for attempt := 1; ; attempt++ {
 		ready, results, err := boot()

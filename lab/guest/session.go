@@ -17,28 +17,28 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
 )
 
-// stepGrace is the additional time after a step's timeout in which the guest must end the step and
-// report that. After that the host ends the guest.
+// stepGrace is the additional time after a step's timeout in which the VM must end the step and report that. After that
+// the host ends the VM.
 const stepGrace = 30 * time.Second
 
-// session is one boot: it reads the guest's frames and ends a guest that is silent for too long.
+// session is one boot: it reads the VM's frames and ends a VM that is silent for too long.
 type session struct {
 	options Options
 	steps   iter.Seq[Step]
 	kernel  Kernel
-	end     context.CancelCauseFunc // ends the guest
+	end     context.CancelCauseFunc // ends the VM
 	ended   <-chan struct{}         // closed by end
 	begin   func()                  // gives QEMU normal priority after Options.Begin
 
 	bootDeadline func() time.Time // the first call of any attempt starts Options.BootTimeout
 	booted       func()           // called before the first step
 
-	started time.Time // taken before QEMU starts, so the guest's clock cannot be older
-	ready   bool      // the guest has booted
+	started time.Time // taken before QEMU starts, so the VM's clock cannot be older
+	ready   bool      // the VM has booted
 	results []Result
 }
 
-// run boots the guest and returns when it has ended.
+// run boots the VM and returns when it has ended.
 func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error) {
 	ctx, end := context.WithCancelCause(parent)
 	s.end = end
@@ -60,7 +60,7 @@ func (s *session) run(parent context.Context, initrd *os.File) ([]Result, error)
 	return s.results, fmt.Errorf("%w\n%s", m.explain(cause, s.ready), qemuVersion(parent))
 }
 
-// converse waits for the guest to boot, and makes it run each step. It returns io.EOF if the guest ends too early.
+// converse waits for the VM to boot, and makes it run each step. It returns io.EOF if the VM ends too early.
 func (s *session) converse(to io.Writer, from io.Reader) error {
 	steps := gob.NewEncoder(to)
 	frames := gob.NewDecoder(from)
@@ -100,9 +100,9 @@ func (s *session) converse(to io.Writer, from io.Reader) error {
 	return nil
 }
 
-// awaitFrame passes on the guest's output, and returns the next frame without output. After the timeout, it ends the
-// guest with the error in hung as the cause. A timeout of zero means no limit. Only time spent waiting for the guest
-// counts. Time spent handling a frame does not count, because the host might be busy.
+// awaitFrame passes on the VM's output, and returns the next frame without output. After the timeout, it ends the VM
+// with the error in hung as the cause. A timeout of zero means no limit. Only time spent waiting for the VM counts.
+// Time spent handling a frame does not count, because the host might be busy.
 func (s *session) awaitFrame(frames *gob.Decoder, timeout time.Duration, hung error) (wire.Frame, error) {
 	remaining := timeout
 	if timeout == 0 {
@@ -159,8 +159,8 @@ func (s *session) waitForBegin() error {
 	}
 }
 
-// checkClock returns an error if the guest's clock is faster than the host's. A slower one is normal, because it
-// begins later, and frames can arrive late.
+// checkClock returns an error if the VM's clock is faster than the host's. A slower one is normal, because it begins
+// later, and frames can arrive late.
 func checkClock(host, guest time.Duration) error {
 	const slack = 500 * time.Millisecond
 	tolerance := host/10 + slack
@@ -170,7 +170,7 @@ func checkClock(host, guest time.Duration) error {
 	return nil
 }
 
-// explain adds the reason for the guest's failure and the end of its log.
+// explain adds the reason for the VM's failure and the end of its log.
 func (m *machine) explain(err error, ready bool) error {
 	_, message, panicked := strings.Cut(m.log.String(), "Kernel panic - not syncing: ")
 	message, _, _ = strings.Cut(message, "\n")

@@ -1,4 +1,4 @@
-// Command guestrun runs a program, or the tests of Go packages, on a guest kernel with ip_vs.
+// Command guestrun runs a program, or the tests of Go packages, in a test VM whose kernel has ip_vs.
 //
 //	go run ./lab/guest/guestrun -- cat /proc/net/ip_vs
 //	go run ./lab/guest/guestrun -test ./ipvsctl/ipvsnl -test ./lab -- -test.v

@@ -16,8 +16,8 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest/internal/wire"
 )
 
-// Run is the init process. It runs steps until the host ends the guest, and powers the machine off after an error.
-// Errors go to the console, whose output the host receives as the kernel log.
+// Run is the init process. It runs steps until the host ends the VM, and powers the machine off after an error. Errors
+// go to the console, whose output the host receives as the kernel log.
 func Run() {
 	err := run()
 	fmt.Fprintln(os.Stderr, "guest init:", err)
@@ -50,7 +50,7 @@ func run() error {
 
 	steps := gob.NewDecoder(port)
 	host := gob.NewEncoder(port)
-	var last wire.Result // empty in the first frame, which reports that the guest has booted
+	var last wire.Result // empty in the first frame, which reports that the VM has booted
 	for {
 		if err := host.Encode(wire.Frame{Result: last, Clock: clock()}); err != nil {
 			return err

@@ -18,7 +18,7 @@ func runStep(host *gob.Encoder, step wire.Step) wire.Result {
 	cmd := exec.Command(step.Args[0], step.Args[1:]...)
 	cmd.Dir = step.Dir
 	cmd.Env = append(os.Environ(), step.Env...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that its process group can be signalled
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that its process group can be signaled
 	cmd.Stdout = writer(func(data []byte) error {
 		return host.Encode(wire.Frame{Stdout: data})
 	})

@@ -1,5 +1,5 @@
-// Package wire defines the messages between the host and the guest's init, which they exchange over the virtio-serial
-// port with encoding/gob. The host sends one step at a time, and init answers with frames.
+// Package wire defines the messages between the host and the VM's init, which they exchange over the virtio-serial port
+// with encoding/gob. The host sends one step at a time, and init answers with frames.
 package wire
 
 import (
@@ -8,20 +8,20 @@ import (
 	"time"
 )
 
-// MarkVariable is the environment variable with the release of the guest's kernel. It is set for every program in the
-// guest. Init gets it from the kernel's command line.
+// MarkVariable is the environment variable with the release of the VM's kernel. It is set for every program in the VM.
+// Init gets it from the kernel's command line.
 const MarkVariable = "HALDIR_GUEST"
 
 // ModulesVariable is the variable on the kernel's command line that lists further modules for init to load, separated
 // by commas.
 const ModulesVariable = "HALDIR_MODULES"
 
-// Step is one of several programs in the same guest. It starts when the previous one has ended.
+// Step is one of several programs in the same VM. It starts when the previous one has ended.
 type Step struct {
 	Name    string
-	Args    []string      // Args[0] is a path in the guest, or a name in its PATH
+	Args    []string      // Args[0] is a path in the VM, or a name in its PATH
 	Env     []string      // KEY=value
-	Dir     string        // working directory in the guest; default /
+	Dir     string        // working directory in the VM; default /
 	Timeout time.Duration // 0 means no limit
 	// Terminal, if not nil, makes both output streams one terminal. All output then arrives as standard output.
 	Terminal *Terminal
@@ -35,7 +35,7 @@ type Terminal struct{ Columns, Rows uint16 }
 type Frame struct {
 	Stdout, Stderr []byte        // of the running step
 	Result         Result        // at the end of a step
-	Clock          time.Duration // the guest's monotonic clock; not set in frames with output
+	Clock          time.Duration // the VM's monotonic clock; not set in frames with output
 }
 
 // Result is the result of a step.
