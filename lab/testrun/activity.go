@@ -11,7 +11,7 @@ import (
 // maxSilence is the longest time without output.
 const maxSilence = 30 * time.Second
 
-// activity counts the tests and subtests that have ended, also in guests whose output comes later.
+// activity counts the tests and subtests that have ended, also in test VMs whose output comes later.
 type activity struct{ ended atomic.Int64 }
 
 // breakSilence prints a line whenever there was no output for maxSilence, until ctx ends.

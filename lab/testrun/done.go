@@ -13,7 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// doneFile lists the tests that make test has run in full in the guest, so that make test-all does not repeat them.
+// doneFile lists the tests that make test has run in full in the test VM, so that make test-all does not repeat them.
 const doneFile = "bin/tested/passed-in-guest"
 
 // passedInFull returns the tests that passed, and did not leave out a long part or skip a subtest.

@@ -10,10 +10,10 @@ import (
 	"gotest.tools/gotestsum/testjson"
 )
 
-// parallelGuests is the number of guests that share the tests of one kernel.
+// parallelGuests is the number of test VMs that share the tests of one kernel.
 const parallelGuests = 2
 
-// runInGuests runs tests in guests with these kernels. On the first kernel it leaves out those that are done.
+// runInGuests runs tests in test VMs with these kernels. On the first kernel it leaves out those that are done.
 func (r *runner) runInGuests(ctx context.Context, kernels []string, tests, done []name) error {
 	for _, t := range done {
 		r.found.merge(outcomes{t: passed})
@@ -53,7 +53,7 @@ func deal(tests []name, n int) [][]name {
 	return shares
 }
 
-// guestJob is what one guest has to run.
+// guestJob is what one test VM has to run.
 type guestJob struct {
 	heading string
 	guest   inGuest
@@ -67,8 +67,8 @@ type guestResult struct {
 	err       error
 }
 
-// sideBySide runs guests at the same time, because each uses only one processor. It prints their output afterwards, one
-// guest at a time.
+// sideBySide runs test VMs at the same time, because each uses only one processor. It prints their output afterward,
+// one test VM at a time.
 func (r *runner) sideBySide(ctx context.Context, jobs []guestJob) error {
 	results := make([]guestResult, len(jobs))
 	var running sync.WaitGroup

@@ -10,9 +10,10 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 
-// lacks is what this machine cannot give to the tests. An error is the reason, and nil means that nothing is missing.
+// lacks records what the tests need but this machine can't provide. Each field holds the reason, or nil if that thing
+// is available.
 type lacks struct {
-	rights error // those of root; a guest makes up for them
+	rights error // root privileges, which a test VM can provide instead
 	tools  error
 	guest  error
 }
@@ -48,7 +49,8 @@ func findTools() (installed []string, err error) {
 	return installed, err
 }
 
-// refuseIfStrict returns an error for a lack, unless this run may skip tests.
+// refuseIfStrict returns an error if something is missing (lack isn't nil) and this run is strict, meaning that it may
+// not skip tests.
 func (r *runner) refuseIfStrict(lack error) error {
 	if lack == nil || !r.strict {
 		return nil
@@ -56,7 +58,8 @@ func (r *runner) refuseIfStrict(lack error) error {
 	return fmt.Errorf("with make test-all or %s, no test may be left out: %w", testenv.RequireVariable, lack)
 }
 
-// refuseLackingTests returns an error if a strict run has found no place for a test.
+// refuseLackingTests returns an error if this run is strict and a test was skipped everywhere for lack of a
+// requirement.
 func (r *runner) refuseLackingTests() error {
 	var all []error
 	for _, n := range r.found.of(lacking) {
@@ -65,7 +68,8 @@ func (r *runner) refuseLackingTests() error {
 	return r.refuseIfStrict(errors.Join(all...))
 }
 
-// continueWithoutGuest takes an error of guest.Prepare, and returns an error if the run has to fail.
+// continueWithoutGuest handles an error from guest.Prepare. It returns nil if the run can go on without test VMs, which
+// requires that the cause is guest.ErrUnprepared and the run isn't strict.
 func (r *runner) continueWithoutGuest(cause error) error {
 	if !errors.Is(cause, guest.ErrUnprepared) {
 		return cause
@@ -78,8 +82,8 @@ func (r *runner) continueWithoutGuest(cause error) error {
 	return nil
 }
 
-// checkRights returns an error if the rights of root are missing, and no guest may make up for them. Otherwise a
-// machine of continuous integration could lose them unnoticed.
+// checkRights returns an error if root privileges are missing and this run may not fall back to a test VM. Otherwise a
+// CI machine could lose them unnoticed.
 func (r *runner) checkRights() error {
 	if r.lacks.rights == nil {
 		return nil
@@ -97,8 +101,8 @@ const requiredIfStrict = "relay,guest,keepalived,frr,bird,firewall,nginx,haproxy
 	"postfix,mariadbd,postgres,pgbouncer,prometheus,chromium,curl,patroni,conntrackd,man,jq,tcpdump,arping,cpio," +
 	"dig,openvpn,openssl,ping"
 
-// requiredHere returns the variable that keeps tests on this machine's kernel from skipping. It changes when a tool
-// is installed, so that Go does not repeat a skip from its cache.
+// requiredHere returns the environment variable that lists what this machine provides, so that tests on its kernel
+// can't skip for lack of it. The value changes when a tool is installed, which stops Go from replaying a cached skip.
 func (r *runner) requiredHere() string {
 	needs, _ := findTools()
 	if r.strict {
@@ -110,7 +114,7 @@ func (r *runner) requiredHere() string {
 	return testenv.RequireVariable + "=" + strings.Join(needs, ",")
 }
 
-// requiredInGuest is like requiredHere for a guest.
+// requiredInGuest is like requiredHere for a test VM.
 func requiredInGuest() string {
 	needs, _ := findTools()
 	needs = append(needs, "root", "ipvs", "vlan", "bonding", "relay")

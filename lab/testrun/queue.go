@@ -6,10 +6,10 @@ import (
 	"github.com/haldir-lb/haldir/lab/guest"
 )
 
-// slowInGuest lists the packages that take longest in a guest. They begin first, so that the guests end together.
+// slowInGuest lists the packages that take longest in a test VM. They begin first, so that the test VMs end together.
 var slowInGuest = []string{"lab", "internal/doctor", "cmd/haldir", "ipvsctl/ipvsnl", "vrrp/vrrpsock"}
 
-// queue has the steps that no guest has taken yet.
+// queue has the steps that no test VM has taken yet.
 type queue <-chan guest.Step
 
 func newQueue(steps []guest.Step) queue {

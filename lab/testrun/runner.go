@@ -23,7 +23,7 @@ const binary = "bin/tested/haldir"
 // runner runs make test or make test-all.
 type runner struct {
 	all      bool     // true for make test-all
-	strict   bool     // missing tools and a missing guest are errors
+	strict   bool     // missing tools and a missing test VM are errors
 	packages []string // all if empty
 	seeds    []string // the environment that makes a random test repeat itself on a retry
 	lacks    lacks
@@ -95,7 +95,7 @@ func (r *runner) installTools(ctx context.Context) error {
 	return r.refuseIfStrict(errors.Join(err, r.lacks.tools))
 }
 
-// prepareGuests downloads the kernels of the guests.
+// prepareGuests downloads the kernels of the test VMs.
 func (r *runner) prepareGuests(ctx context.Context, kernels []string) error {
 	for _, kernel := range kernels {
 		if _, err := guest.Prepare(ctx, kernel, r.progress); err != nil {
@@ -105,7 +105,7 @@ func (r *runner) prepareGuests(ctx context.Context, kernels []string) error {
 	return nil
 }
 
-// progress prints the steps of preparing the guest.
+// progress prints the steps of preparing the test VM.
 func (r *runner) progress(step string) { r.printf("      guest: %s\n", step) }
 
 // runTool runs a program without cgo. It prints the program's stderr immediately, and its stdout only if
