@@ -8,7 +8,7 @@ import (
 // Lag is how long haldir may take to report what clients see.
 const Lag = 15 * time.Second
 
-// past returns the period whose events a reading need not show yet.
+// past returns the Lag before the reading. The reading doesn't have to reflect events in that period yet.
 func (r Reading) past() Period { return Period{From: r.At - Lag, Until: r.At} }
 
 // wrongHealth finds the readings that contradict the effect of a step, once that is due and the Lag is over.
@@ -82,7 +82,8 @@ func (r Record) count(from, to Moment) (opened, failed int) {
 	return opened, failed
 }
 
-// lastingDisagreements finds the nodes whose other claims differ from an unchanged status for longer than the Lag.
+// lastingDisagreements finds the readings in which a node's claims (see Reading) have disagreed with each other for
+// longer than Lag, while its status stayed the same.
 func (r Record) lastingDisagreements() (found []Breach) {
 	first := make(map[string]Reading) // of the present disagreement of each node
 	for _, reading := range r.Readings {

@@ -2,7 +2,8 @@ package judge
 
 import "slices"
 
-// missedEffects finds the steps that have not done what they should, by the kernels and by the answers.
+// missedEffects finds the steps that didn't have their expected Effect, judging by which node held the VIP and which
+// servers answered the clients.
 func (r Record) missedEffects() (found []Breach) {
 	for i, s := range r.Steps {
 		if s.Omission != "" {
@@ -20,7 +21,7 @@ func (r Record) missedEffects() (found []Breach) {
 	return found
 }
 
-// Holders returns the nodes that have the address at a moment.
+// Holders returns the nodes that hold the VIP at a moment.
 func (r Record) Holders(at Moment) (nodes []string) {
 	for _, c := range r.Addresses {
 		if c.At > at {
@@ -34,7 +35,7 @@ func (r Record) Holders(at Moment) (nodes []string) {
 	return nodes
 }
 
-// moves returns when a node has got the address in a period.
+// moves returns the moments within p at which a node acquired the VIP.
 func (r Record) moves(p Period) (moments []Moment) {
 	for _, c := range r.Addresses {
 		if c.Has && p.has(c.At) {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Notice is the time in which a client that sends learns that its connection is gone, or gives up opening one.
+// Notice is how long a sending client may take to notice that its connection is gone, or to give up opening one.
 const Notice = 4 * time.Second
 
 // excuse is a period in which the service may be down.
@@ -58,7 +58,8 @@ func (r Record) excusesOfMoves(i int) (all []excuse) {
 	return all
 }
 
-// repairOf returns the end of the step after the one with this index.
+// repairOf returns when step i counts as repaired: at the end of the next step, or when the clients stop if there is
+// none.
 func (r Record) repairOf(i int) Moment {
 	if i+1 < len(r.Steps) {
 		return r.Steps[i+1].Ended

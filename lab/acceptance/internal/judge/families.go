@@ -6,7 +6,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// family is a record with the clients and the address of one IP family, so that the other one hides no breach.
+// family is a Record narrowed to the clients and the VIP of one IP family, so that the other family can't hide a
+// breach.
 type family struct {
 	Record
 	ipv6 bool

@@ -87,7 +87,8 @@ func (r Record) failedCommands() (found []Breach) {
 	return found
 }
 
-// ruleAt returns the rule that limits the cost of what happens at a moment. A recovery belongs to what it ends.
+// ruleAt returns the rule that limits what clients may suffer at a moment: Prompt after a failure, and otherwise
+// Harmless. A recovery keeps the rule of the step that it recovers from.
 func (r Record) ruleAt(at Moment) Rule {
 	rule := Harmless
 	for _, s := range r.Steps {
@@ -115,7 +116,7 @@ func (r Record) needlessWarnings() (found []Breach) {
 // warns reports whether the line is a warning or an error about the pair.
 func (l Line) warns() bool {
 	aboutTheMachine := strings.Contains(l.Text, "real-time scheduling refused")
-	aboutTheFile := strings.Contains(l.Text, "simple-text authentication") // repeated whenever it is read
+	aboutTheFile := strings.Contains(l.Text, "simple-text authentication") // repeated whenever the config is read
 	severe := strings.Contains(l.Text, "level=WARN") || strings.Contains(l.Text, "level=ERROR")
 	return severe && !aboutTheMachine && !aboutTheFile
 }

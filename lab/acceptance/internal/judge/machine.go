@@ -2,7 +2,7 @@ package judge
 
 import "time"
 
-// Machine says how punctual the machine was on which a cell was played.
+// Machine describes the timing of the machine that ran a cell, so that its delays aren't blamed on haldir.
 type Machine struct {
 	// Margin is added to each time of the manual, for the work that follows a timer.
 	Margin time.Duration
@@ -12,7 +12,8 @@ type Machine struct {
 	Tolerance time.Duration
 }
 
-// due returns when something must have happened for which the manual gives a time. Stalls do not count.
+// due returns the deadline for something that the manual says takes the documented time, counted from the moment from.
+// It adds the Margin and any stalls.
 func (m Machine) due(from Moment, documented time.Duration) Moment {
 	due := from + documented + m.Margin
 	for _, s := range m.Stalls {

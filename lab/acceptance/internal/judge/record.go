@@ -59,7 +59,7 @@ type Exchange struct {
 
 func (e Exchange) failed() bool { return e.Err != "" }
 
-// AddressChange says that the kernel of a node has got or lost the virtual address.
+// AddressChange says that a node's kernel has gained or lost the VIP.
 type AddressChange struct {
 	At   Moment
 	Node string

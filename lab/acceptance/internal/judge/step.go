@@ -2,7 +2,7 @@ package judge
 
 import "time"
 
-// Step is one action of an operator, or of fate. All its times are those of the manual, without a margin.
+// Step is one operator action or injected failure. All its times are those that the manual gives, without a margin.
 type Step struct {
 	Name         string
 	Kind         Kind
@@ -44,7 +44,7 @@ type Cost struct {
 	Delay time.Duration
 	// MovesFlows is true if UDP flows change their server, which may cost the datagram that is under way.
 	MovesFlows bool
-	// MovesBreak is true if each move of the address may break all open connections.
+	// MovesBreak is true if each move of the VIP may break all open connections.
 	MovesBreak bool
 }
 
@@ -52,9 +52,9 @@ type Cost struct {
 type Effect struct {
 	// Within is the time from the end of the step to that state.
 	Within time.Duration
-	// Holder is the only node with the address. If it is empty, the address may be on either node.
+	// Holder is the only node that holds the VIP. If it is empty, the VIP may be on either node.
 	Holder string
-	// Detour is how often the address moves, apart from the one move that takes it to the Holder.
+	// Detour is how often the VIP moves, apart from the one move that takes it to the Holder.
 	Detour Range
 	// Servers are those that may answer new connections.
 	Servers []string
@@ -63,7 +63,7 @@ type Effect struct {
 	Health   Health
 }
 
-// Range has the least and the most of a number.
+// Range is an inclusive range of counts.
 type Range struct{ Least, Most int }
 
 // Health is what the nodes have to report of the pair.

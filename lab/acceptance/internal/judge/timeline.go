@@ -82,7 +82,7 @@ func (r Record) clientEntries() (entries []entry) {
 	return entries
 }
 
-// addressEntries shows the kernels of the nodes.
+// addressEntries shows when each node gained or lost the VIP.
 func (r Record) addressEntries() (entries []entry) {
 	for _, c := range r.Addresses {
 		verb := " loses"
