@@ -27,23 +27,23 @@ type ARPWatch struct {
 	err    error
 }
 
-// broadcast is the address of every station.
+// broadcast is the Ethernet broadcast address.
 var broadcast = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
 // ARPReport is the result of an ARPWatch.
 type ARPReport struct {
 	Probes     int
 	Unanswered int
-	// Owners are the stations that answered, in the order of their first answers.
+	// Owners are the hosts that answered, in the order of their first answers.
 	Owners []ARPOwner
-	// Conflicts are the probes that more than one station answered.
+	// Conflicts are the probes that more than one host answered.
 	Conflicts []ARPConflict
 }
 
-// ARPOwner is a station that claimed the address.
+// ARPOwner is a host that claimed the address.
 type ARPOwner struct {
 	MAC        net.HardwareAddr
-	Node       string // empty if the station is not in the lab
+	Node       string // empty if the host is not in the lab
 	Answers    int    // to probes
 	Gratuitous int    // unsolicited announcements
 	// First and Last are the times of its first and its last answer or announcement.
@@ -126,7 +126,7 @@ func (w *ARPWatch) watch(ctx context.Context, address netip.Addr, every time.Dur
 	return nil
 }
 
-// collect reads until the deadline and returns the stations that answered.
+// collect reads until the deadline and returns the hosts that answered.
 func (w *ARPWatch) collect(address netip.Addr, deadline time.Time) ([]net.HardwareAddr, error) {
 	if err := w.client.SetReadDeadline(deadline); err != nil {
 		return nil, err
@@ -155,7 +155,7 @@ func (w *ARPWatch) collect(address netip.Addr, deadline time.Time) ([]net.Hardwa
 	}
 }
 
-// recordClaim counts an answer or an announcement of a station.
+// recordClaim counts an answer or an announcement of a host.
 func (w *ARPWatch) recordClaim(mac net.HardwareAddr, isAnswer bool) {
 	now := time.Now()
 	i := slices.IndexFunc(w.report.Owners, func(o ARPOwner) bool {

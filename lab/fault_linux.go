@@ -55,7 +55,7 @@ func (n *Node) beginFreeze() error { return n.withDaemon(freeze.Begin) }
 
 func (n *Node) endFreeze() error { return n.withDaemon(freeze.End) }
 
-// withDaemon passes the node and all processes of haldir to a step of a freeze.
+// withDaemon calls step, which is freeze.Begin or freeze.End, with the node and the PIDs of its haldir processes.
 func (n *Node) withDaemon(step func(freeze.Port, []int) error) error {
 	processes, err := n.Processes()
 	return errors.Join(err, step(n, slices.Collect(maps.Values(processes))))
@@ -65,8 +65,8 @@ func (n *Node) withDaemon(step func(freeze.Port, []int) error) error {
 // its state until Reboot.
 func (n *Node) Crash() error { return errors.Join(n.Cut(), n.KillAll()) }
 
-// Reboot starts a crashed director again. Unlike after a real reboot, its kernel still has its old state,
-// so Reboot restores the cable only after haldir has removed the address.
+// Reboot starts a crashed director again. Unlike after a real reboot, its kernel still has its old state, so Reboot
+// restores the cable only after haldir has removed the VIPs.
 func (n *Node) Reboot(ctx context.Context) error {
 	if err := n.StartDirector(); err != nil {
 		return err
@@ -86,7 +86,7 @@ func (n *Node) Reboot(ctx context.Context) error {
 	return errors.Join(err, n.Do(n.forgetSockets), n.Restore(), n.ForgetNeighbours())
 }
 
-// forgetSockets closes what killed servers have left at the virtual addresses, as a real reboot does. Such a socket
+// forgetSockets closes the sockets that killed servers have left on the VIPs, as a real reboot does. Such a socket
 // would swallow the segments of a client that uses the same port again.
 func (n *Node) forgetSockets() error {
 	sockets, err := tcpconn.Stranded(n.cluster.Spec.VIPs())
@@ -100,7 +100,7 @@ func (n *Node) forgetSockets() error {
 	return err
 }
 
-// ForgetNeighbours removes the neighbours that the node's kernel has not resolved, as a real reboot does. If the kernel
+// ForgetNeighbours removes the neighbors that the node's kernel has not resolved, as a real reboot does. If the kernel
 // asked for one while the cable was cut, it would hold back packets for up to a second, until it asks again.
 func (n *Node) ForgetNeighbours() error {
 	neighbours, err := nldump.Whole(context.Background(), func() ([]netlink.Neigh, error) {
@@ -161,7 +161,7 @@ func setIsolated(links *netlink.Handle, link netlink.Link, on bool) error {
 	return err
 }
 
-// Partition blocks packets between the directors, but not to other machines. Heal ends it.
+// Partition blocks packets between the directors, but not to other nodes. Heal ends it.
 func (c *Cluster) Partition() error { return c.isolateDirectors(true) }
 
 // Heal ends Partition.

@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
-// routerName is the [[vrrp]] block of the generated configuration.
+// routerName is the [[vrrp]] block of the generated config.
 const routerName = "lab"
 
 // routerID is its VRID.
@@ -39,8 +39,7 @@ func (s Spec) RemovalFloor() time.Duration {
 	return time.Duration(s.Lab.CheckFall+1) * s.Lab.CheckEvery
 }
 
-// Configuration returns the haldir configuration of the cluster, the same file
-// for every node.
+// Configuration returns the cluster's haldir config, which is the same for every node.
 func (s Spec) Configuration() string {
 	var b strings.Builder
 	b.WriteString("[[vrrp]]\n")

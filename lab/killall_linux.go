@@ -34,8 +34,9 @@ func (n *Node) KillAll() error {
 	return errors.Join(pauseErr, childrenErr, killErr)
 }
 
-// killChildren kills the children of a process that has got SIGSTOP, also those that do not run their program yet. It
-// returns nil only if none is left, and the parent cannot start another.
+// killChildren kills the children of parent, which must have been sent SIGSTOP. That includes children that have forked
+// but not yet called exec. It returns nil only once no child is left and the parent has stopped, so that it can't start
+// another.
 func killChildren(parent int) error {
 	paused := allThreadsIn(parent, "T")
 	children, err := childrenOf(parent)

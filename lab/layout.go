@@ -107,7 +107,7 @@ func decimalDigits(number int) byte {
 	return byte(tens<<4 | ones)
 }
 
-// vipPort returns a port of the virtual address.
+// vipPort returns a port of the VIP.
 func (f networks) vipPort(port uint16) netip.AddrPort {
 	return netip.AddrPortFrom(host(f.segment, hostVIP), port)
 }
@@ -117,10 +117,10 @@ func hostPrefix(network netip.Prefix, number int) netip.Prefix {
 	return netip.PrefixFrom(host(network, number), network.Bits())
 }
 
-// VIP returns the virtual address that the client uses.
+// VIP returns the VIP that the client uses.
 func (s Spec) VIP() netip.Addr { return host(ipv4.segment, hostVIP) }
 
-// VIPs returns the virtual addresses of all families, IPv4 first.
+// VIPs returns the VIPs of all families, IPv4 first.
 func (s Spec) VIPs() []netip.Addr {
 	return slicesx.Map(s.families(), func(f networks) netip.Addr {
 		return host(f.segment, hostVIP)

@@ -49,7 +49,7 @@ func takeLease() (*lease, error) {
 		if err == nil {
 			return l, nil
 		}
-		// Sweep in another process can lock and remove the new folder before this process locks it.
+		// Sweep in another process can lock and remove the new directory before this process locks it.
 		swept := errors.Is(err, unix.EWOULDBLOCK) || errors.Is(err, os.ErrNotExist)
 		if !swept {
 			return nil, fmt.Errorf("locking the directory of the lab: %w", err)
@@ -86,7 +86,7 @@ func lockFile(path string, flag int) (*os.File, error) {
 // namespace returns the full name of a node's network namespace.
 func (l *lease) namespace(node string) string { return namePrefix + l.id + "-" + node }
 
-// release removes the lab's namespaces and folder.
+// release removes the lab's namespaces and directory.
 func (l *lease) release() error {
 	return errors.Join(removeLab(l.id), l.lock.Close())
 }

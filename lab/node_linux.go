@@ -25,7 +25,7 @@ type Node struct {
 	// Address is the node's own address on the segment. The client's address is in the client-side network.
 	Address netip.Addr
 	MAC     net.HardwareAddr // of Interface
-	// ConfigPath is the node's own configuration file. It is empty if the node uses the cluster's file.
+	// ConfigPath is the path of the node's own config. It's empty if the node uses Cluster.ConfigPath.
 	ConfigPath string
 	// Program is the node's own copy of haldir. It is empty if the node uses the cluster's copy.
 	Program string
@@ -53,7 +53,7 @@ func (n *Node) LogPath(name string) string { return filepath.Join(n.RunDir(), na
 // Do runs fn on a thread in the node's namespace. Sockets that fn opens belong to the node.
 func (n *Node) Do(fn func() error) error { return n.ns.do(fn) }
 
-// Rename changes the host name of the node. haldir finds its own part of the configuration by that name.
+// Rename changes the host name of the node. haldir finds its own part of the config by that name.
 func (n *Node) Rename(name string) error {
 	err := n.Do(func() error { return unix.Sethostname([]byte(name)) })
 	return os.NewSyscallError("sethostname", err)

@@ -57,7 +57,7 @@ func (f format) filter(source netip.Addr) []bpf.Instruction {
 		)
 	}
 	if source.Is6() {
-		// Ignore ICMPv6, such as neighbour advertisements.
+		// Ignore ICMPv6, such as neighbor advertisements.
 		const offsetNextHeader = 20
 		const icmpv6 = 58
 		program = append(program,

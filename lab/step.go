@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/supervisor"
 )
 
-// Step describes a fault or repair in a running lab, and how long to observe the client afterwards.
+// Step describes a fault or repair in a running lab, and how long to observe the client afterward.
 type Step struct {
 	// Do is the action. It must be a key of the map verbs.
 	Do string `toml:"do"`
@@ -111,7 +111,7 @@ func unrepaired(steps []Step) (left []Step) {
 	return left
 }
 
-// roles lists the legal values of Step.Process.
+// roles lists the valid values of Step.Process.
 var roles = []string{
 	string(supervisor.Supervisor),
 	string(supervisor.Speaker),
@@ -152,7 +152,7 @@ func (s Step) validate(spec Spec, number int) []error {
 	return errs
 }
 
-// targetNames returns the names of the nodes that are legal for a kind of target.
+// targetNames returns the names of the nodes that are valid for a kind of target.
 func (s Spec) targetNames(scope target) []string {
 	switch scope {
 	case onProcess, onDirector:

@@ -33,7 +33,7 @@ func (s Spec) baselineSysctls() []sysctlSetting {
 	return settings
 }
 
-// build writes the configuration, and creates and connects the nodes.
+// build writes the config, and creates and connects the nodes.
 func (c *Cluster) build() error {
 	if err := os.WriteFile(c.ConfigPath, []byte(c.Spec.Configuration()), 0o644); err != nil {
 		return fmt.Errorf("writing the configuration: %w", err)

@@ -7,14 +7,15 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/formats"
 )
 
-// mainStory is recorded at the top of the release's folder, and the others below it.
+// mainStory is recorded at the top of the release's directory, and the others below it.
 const mainStory = "main"
 
-// ofEachRelease are the stories that also have what the list of fields does not describe: the digest of the
-// configuration, the names of checks, the status, and the messages between processes.
+// ofEachRelease lists the stories that every release records. They cover what package formats' list of fields doesn't
+// describe: the config's digest, the names of checks, the status, and the messages between processes.
 var ofEachRelease = []string{mainStory, "drill", "refused"}
 
-// subjects has the beginnings of the lines that each other story is about, in the list of package formats.
+// subjects says which fields each of the other stories covers. A field is given as a prefix of its line in package
+// formats' list.
 var subjects = map[string][]string{
 	"handed":     {"policy.json $.routers", "datagram $.routers[].wait"},
 	"busy":       {"policy.json $.trackers"},
@@ -29,7 +30,8 @@ var subjects = map[string][]string{
 	"anycast":    {"anycast.json"},
 }
 
-// storiesOf returns the stories that a release needs. It also returns its new fields that are the subject of none.
+// storiesOf returns the stories to record for a release. It also returns the fields that are new in that release and
+// that no story covers.
 func storiesOf(release string, listed []formats.Field) (names, withoutStory []string) {
 	names = slices.Clone(ofEachRelease)
 	for _, field := range listed {

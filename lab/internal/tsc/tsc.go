@@ -1,7 +1,7 @@
 // Package tsc measures the frequency of this machine's time stamp counter.
 //
-// QEMU's emulated processors use the host's counter. On a busy host, a guest kernel that measures the frequency itself
-// can be wrong by a factor of ten, and then all its clocks are wrong too.
+// QEMU's emulated processors use the host's counter. On a busy host, a test VM's kernel that measures the frequency
+// itself can be wrong by a factor of ten, and then all its clocks are wrong too.
 package tsc
 
 import (
