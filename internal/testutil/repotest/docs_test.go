@@ -52,23 +52,22 @@ func TestDocumentedTestsExist(t *testing.T) {
 	}
 }
 
-func TestPathsInContributingExist(t *testing.T) {
-	root := filepath.Join("..", "..", "..")
-	text, err := os.ReadFile(filepath.Join(root, "CONTRIBUTING.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestPathsInDeveloperPagesExist(t *testing.T) {
 	quotedPath := regexp.MustCompile("`((?:internal|cmd|lab|scripts|vrrp|ipvsctl|healthcheck)/[^` ]*)`")
-	paths := quotedPath.FindAllStringSubmatch(string(text), -1)
-	if len(paths) == 0 {
-		t.Fatal("found no paths")
-	}
-	for _, match := range paths {
-		path := match[1]
-		pattern := filepath.Join(root, filepath.Clean(path))
-		found, _ := filepath.Glob(pattern)
-		if len(found) == 0 {
-			t.Errorf("CONTRIBUTING.md names %s, which does not exist", path)
+	for page, text := range readManual(t) {
+		if !under(page, "CONTRIBUTING.md", "docs/development") {
+			continue
+		}
+		paths := quotedPath.FindAllStringSubmatch(text, -1)
+		if page == "CONTRIBUTING.md" && len(paths) == 0 {
+			t.Fatal("found no paths")
+		}
+		for _, match := range paths {
+			path := match[1]
+			found, _ := filepath.Glob(filepath.Join(repository, path))
+			if len(found) == 0 {
+				t.Errorf("%s names %s, which does not exist", page, path)
+			}
 		}
 	}
 }
