@@ -37,7 +37,7 @@
 //   - [HMAC] signs adverts in keepalived's format and protects against replays.
 //   - [Resume] lets a new process keep its predecessor's role after a crash or an upgrade.
 //   - A master that has stalled, meaning that it sent nothing for longer than [RouterConfig.Patience], assumes that it
-//     has been replaced and becomes a backup.
+//     has been replaced and becomes a backup, unless it's the address owner.
 //   - With an [EarlyPort], a backup still hears adverts that the host's firewall drops, so it doesn't become a second
 //     master. The code calls this listening early.
 //

@@ -76,8 +76,8 @@ func (l *loop) signerOf(r *router, sender netip.Addr) *signer {
 
 // isLive reports whether an advert from a sender with no known sequence number is live rather than replayed. A live
 // sender that has heard this node since its first advert arrived uses higher numbers than this node had reached at that
-// time, which a recording can't do. The test only works on a master that signs its adverts, so isLive returns true on
-// any other router.
+// time, which a recording can't do. The test needs signed adverts from this node, and a backup sends none, so isLive
+// returns true unless the router is a master that signs.
 func (l *loop) isLive(r *router, s *signer, number uint64) bool {
 	if r.state() != Master || !r.cfg.HMAC.signs() {
 		return true

@@ -29,7 +29,8 @@ func (lnk *link) acceptUnknown(now time.Time) {
 }
 
 // wants reports whether the port's filter should let this VRID through. That's true if it has a router here, or hasn't
-// been seen since acceptUnknown last reopened the filter.
+// been seen since acceptUnknown last reopened the filter. Until the first acceptUnknown, only VRIDs with a router get
+// through.
 func (lnk *link) wants(vrid uint8) bool {
 	if lnk.routers[vrid] != nil {
 		return true
