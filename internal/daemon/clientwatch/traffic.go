@@ -14,8 +14,8 @@
 // listener, throughout the package, is one IPVS service: one listen address or firewall mark of a [[service]] block.
 //
 // Port scans and half-open monitoring probes look much like failing clients, so many of the rules here are about
-// telling them apart. Failed attempts change the verdict, but never take a server out of its pool or affect an
-// election.
+// telling them apart. Failed attempts change the verdict, but never take a server out of its pool or change a priority.
+// An outage on the master does cut short a backup's catch-up wait before it preempts (see package policy).
 package clientwatch
 
 import (
@@ -147,7 +147,7 @@ func (f *failures) add(other failures) {
 }
 
 // NeedsSample reports whether it's worth reading the connection table, given the current counters in table. It is if a
-// TCP service has had traffic, or if we're still following half-open connections or failures.
+// TCP service has had traffic or has a new real server, or if we're still following half-open connections or failures.
 func (t *Traffic) NeedsSample(listeners []Listener, table ipvsctl.LiveTable) bool {
 	if t.flows.pending {
 		return true
