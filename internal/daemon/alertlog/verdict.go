@@ -89,7 +89,9 @@ func levelOf(s api.PairState) slog.Level {
 }
 
 // excused reports whether a planned step, such as a start, reboot, reload or maintenance, explains a bad verdict that
-// has lasted for age. A maintenance does so for as long as it lasts, and the others for up to gracePeriod.
+// has lasted for age. A standby node's maintenance explains "not redundant" for as long as it lasts, and the other
+// steps count for up to gracePeriod. Differing configs and an unknown state are always excused for gracePeriod, even
+// with no sign of a planned step.
 func excused(f eligibility.Facts, present pairverdict.Verdict, age time.Duration) bool {
 	young := age < gracePeriod
 	switch present.State {
