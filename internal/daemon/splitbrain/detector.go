@@ -215,8 +215,8 @@ func (d *Detector) changeRole(router string, e desired.RoleEvent, now time.Time)
 	d.workSince = now
 }
 
-// reannounce asks for the VIPs to be announced again for each virtual router of which this node is master and for whose
-// role needs returns true.
+// reannounce asks this node to announce the VIPs again for the virtual routers of which it's master. It skips a router
+// if the needs callback returns false for its role.
 func (d *Detector) reannounce(v nodeview.View, needs func(desired.Role) bool) {
 	for name, role := range v.Roles {
 		if role.State == vrrp.Master && needs(role) {

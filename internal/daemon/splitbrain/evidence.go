@@ -164,8 +164,9 @@ func (o *otherMaster) recordEvidence(now time.Time, with, evidence string) (begi
 	return true
 }
 
-// identify records which node (director) or real server owns claimant, the MAC address that answered for a VIP. If
-// either address is zero, we keep what we knew about the same claimant, because an answer may have been lost.
+// identify records who owns claimant, the MAC address that answered for a VIP. director and server are the IP addresses
+// of the node and the real server that have this MAC address. If either is zero, we keep what we knew about the same
+// claimant, because an answer may have been lost.
 func (o *otherMaster) identify(claimant string, director, server netip.Addr) {
 	newClaimant := claimant != o.With
 	if newClaimant || director.IsValid() {
