@@ -2,6 +2,7 @@ package lab
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -28,7 +29,7 @@ type scene struct {
 	whyBroken string
 	// pool is how many real servers share the downloads when one of them dies. It's zero in all other scenes.
 	pool int
-	// leavesNoBackup is set if a director is still down at the end.
+	// leavesNoBackup is set if a node still can't take over at the end.
 	leavesNoBackup bool
 }
 
@@ -48,7 +49,11 @@ func (s Spec) scenes() []scene {
 	if s.balances() {
 		return []scene{s.serverDies(), s.serverReturns(), s.masterCrashes()}
 	}
-	return []scene{s.handover(), s.handoverBack(), s.masterPauses(), s.masterCrashes(), s.masterReturns()}
+	scenes := []scene{s.handover(), s.handoverBack(), s.masterPauses(), s.masterCrashes(), s.masterReturns()}
+	if strings.Contains(s.Lab.Extra, s.proxyTracker()) {
+		scenes = append(scenes, s.proxyDies())
+	}
+	return scenes
 }
 
 // answering returns the servers that answer the client under a master.
@@ -129,6 +134,21 @@ func (s Spec) masterReturns() scene {
 		step:    Step{Do: "reboot", Node: "d1"},
 		master:  "d1",
 		servers: s.answering("d1"),
+	}
+}
+
+func (s Spec) proxyDies() scene {
+	return scene{
+		title:           "Proxy dies",
+		story:           "d1 stays up, but its proxy exits, so haldir moves the VIP to d2.",
+		step:            Step{Do: "close", Node: "d1"},
+		master:          "d2",
+		servers:         s.answering("d2"),
+		timers:          s.RemovalFloor(),
+		whyOutage:       fmt.Sprintf("d1's health check needs up to %s to notice", formatOutage(s.RemovalFloor())),
+		breaksDownloads: true,
+		whyBroken:       "d1's proxy was serving them",
+		leavesNoBackup:  true,
 	}
 }
 

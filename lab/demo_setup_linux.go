@@ -21,7 +21,7 @@ func (d *demo) introduce(kernel string) {
 		d.say("The master (d1) holds the virtual IP (VIP), %s, and spreads its", d.Spec.VIP())
 		d.say("traffic over the backends, which are called real servers.")
 	} else {
-		d.say("Both run a small server, but only the master (d1) holds the VIP, %s.", d.Spec.VIP())
+		d.say("Both run a stand-in proxy, but only the master (d1) holds the VIP, %s.", d.Spec.VIP())
 	}
 }
 

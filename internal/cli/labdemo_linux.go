@@ -41,9 +41,9 @@ func newLabDemo(out output) *cobra.Command {
 		Short: "Watch a pair fail over, and see what a client notices",
 		Long: `Watch a pair fail over on this machine, and see what a client notices at each step.
 
-In the first part, two nodes share a virtual IP (VIP). The master hands it over, freezes
-and crashes. In the second part, the pair balances traffic over two real servers. One of
-them dies, and then the master crashes.
+In the first part, two nodes share a virtual IP (VIP). The master hands it over, freezes,
+crashes and loses its proxy. In the second part, the pair balances traffic over two real
+servers. One of them dies, and then the master crashes.
 
 Run the demo as root. Any part that this kernel can't run moves to a QEMU VM, which is
 slower. See docs/lab.md for what to expect.`,
