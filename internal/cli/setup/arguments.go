@@ -21,7 +21,8 @@ type placed struct {
 	Interface string
 }
 
-const importAdvice = "to take over from keepalived, run haldir import keepalived /etc/keepalived/keepalived.conf"
+const importAdvice = "to take over from keepalived, run haldir import keepalived /etc/keepalived/keepalived.conf " +
+	"(see docs/keepalived.md), or stop it on both nodes if clients can do without the VIP for now"
 
 // place finds the network for a free address. The role names the address in errors, and ifname may be empty.
 func place(h *facts.Host, role, text, ifname string) (placed, error) {
