@@ -11,21 +11,22 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Offer is an [[anycast]] block on this node.
+// Offer is the state of one [[anycast]] block on this node. The node "offers" the block's VIPs to the routers through
+// its routing daemon, or else "withdraws" them; see package anycast.
 type Offer struct {
 	Node      string
 	Addresses []string
 	Offered   bool
-	// Why is the reason why the addresses are withdrawn, or why their clients are not served.
+	// Why says why the VIPs are withdrawn, or why their clients aren't being served.
 	Why     string
-	Cause   api.Cause     // the kind of Why
-	Failed  bool          // Why is a failure
-	Lingers time.Duration // how much longer this node accepts packets for the withdrawn addresses
+	Cause   api.Cause     // the cause that Why describes
+	Failed  bool          // Why describes a failure, rather than something planned such as maintenance
+	Lingers time.Duration // how much longer this node accepts packets for the withdrawn VIPs
 	Remedy  string
 }
 
-// JudgeOffers returns the verdict on the [[anycast]] blocks of this node, with a line for each. It says nothing about
-// other nodes. The list must not be empty.
+// JudgeOffers returns the verdict on this node's [[anycast]] blocks, with a line for each, worst first. It says nothing
+// about other nodes, because anycast nodes exchange no messages. offers must not be empty.
 func JudgeOffers(offers []Offer) Verdict {
 	order := []api.PairState{api.PairNotServed, api.PairWithdrawn, api.PairOK}
 	rank := func(o Offer) int { return slices.Index(order, o.state()) }
@@ -42,6 +43,7 @@ func JudgeOffers(offers []Offer) Verdict {
 	if !v.Served {
 		v.Cause = Cause{Name: offers[0].Cause, Node: offers[0].Node}
 	}
+	// A node that offers nothing must not be listed in By, or monitoring would count it as serving.
 	isOffered := func(o Offer) bool { return o.Offered }
 	if slices.ContainsFunc(offers, isOffered) {
 		v.By = []string{offers[0].Node}
@@ -49,7 +51,7 @@ func JudgeOffers(offers []Offer) Verdict {
 	return v
 }
 
-// Well reports whether the addresses are offered, and nothing shows that their clients fail.
+// Well reports whether the VIPs are offered, and nothing shows that their clients fail.
 func (o Offer) Well() bool { return o.state() == api.PairOK }
 
 func (o Offer) state() api.PairState {
@@ -62,7 +64,7 @@ func (o Offer) state() api.PairState {
 	return api.PairWithdrawn
 }
 
-// Line returns the sentence about a block.
+// Line returns the block's line in the verdict.
 func (o Offer) Line() string {
 	addresses := list(o.Addresses)
 	switch {

@@ -8,25 +8,26 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
-// Period is a state, and when this node first found it.
+// Period is a state of the pair or of a part, together with the time when this node first saw it.
 type Period struct {
 	State api.PairState `json:"state"`
 	Since time.Time     `json:"since"`
 }
 
-// Change is a verdict that has lasted long enough to be reported.
+// Change is a verdict that has lasted long enough to be reported. Package verdictwatch decides when that is.
 type Change struct {
 	Verdict
 	Since time.Time
-	// Previous is zero after a start, and if a new director process repeats the verdict of the last one.
+	// Previous is the state that was reported before this one. It's zero after haldir starts, and when a new director
+	// process repeats its predecessor's verdict.
 	Previous Period
-	// Moved is true if a failure has moved an address when the change began.
+	// Moved is true if a failure moved a VIP around the time when the change began.
 	Moved bool
-	// News is set if only parts have changed. The pair then has the same State and Since as before.
+	// News is set if only some parts have changed state. The pair then has the same State and Since as before.
 	News *News
 }
 
-// Began returns when the change happened.
+// Began returns when the change happened: c.News.Since if only parts have changed, and c.Since otherwise.
 func (c Change) Began() time.Time {
 	if c.News != nil {
 		return c.News.Since

@@ -5,7 +5,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
-// withConntrack adds a full conntrack table to a line and its remedy, because its lost packets can cause any state.
+// withConntrack returns a verdict's line and remedy, adjusted if any node's conntrack table is full. The packets that a
+// full table drops can cause any state, so the line mentions the table, and the remedy is to enlarge it. The original
+// remedy is only kept for an outage, as a second step.
 func (f facts) withConntrack(state api.PairState, line, remedy string) (string, string) {
 	nodes := list(f.fullConntrack())
 	if nodes == "" {
@@ -19,7 +21,8 @@ func (f facts) withConntrack(state api.PairState, line, remedy string) (string, 
 	return line, raise
 }
 
-// conntrackOr returns the cause that goes with the remedy of withConntrack.
+// conntrackOr blames the first node whose conntrack table is full, to match the remedy from withConntrack. It returns
+// cause unchanged if no table is full, if the state is OK, or during an outage, which may have a cause of its own.
 func (f facts) conntrackOr(state api.PairState, cause Cause) Cause {
 	nodes := f.fullConntrack()
 	if len(nodes) == 0 || state == api.PairOK || state == api.PairNotServed {
@@ -28,7 +31,8 @@ func (f facts) conntrackOr(state api.PairState, cause Cause) Cause {
 	return Cause{Name: api.CauseHost, Node: nodes[0]}
 }
 
-// fullConntrack lists the nodes whose conntrack table is full.
+// fullConntrack returns the names of the nodes whose conntrack table is full. It ignores a silent node's old report,
+// which would hide the fact that the node is gone.
 func (f facts) fullConntrack() (names []string) {
 	for _, n := range f.Nodes {
 		if n.ConntrackFull && !f.Silent(n) {

@@ -6,15 +6,17 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// withFirewalls changes the verdict on a virtual router so that it names the firewalls that drop adverts. Such a
-// firewall might be the reason for a second master. A backup still receives adverts that its own firewall drops.
+// withFirewalls adds any firewalls that drop adverts to a virtual router's finding. With two masters, such a firewall
+// may be the reason. In an otherwise redundant pair it only counts as "a difference", because haldir reads incoming
+// adverts before the firewall drops them. A full conntrack table also turns "OK" into "a difference". Other findings
+// are returned unchanged.
 func (f facts) withFirewalls(r eligibility.Router, found finding) finding {
 	drops := f.droppingFirewalls()
 	dropping, _ := slicesx.Find(f.Nodes, f.firewallDrops)
 	cause := Cause{Name: api.CauseFirewall, Node: dropping.Name}
 	hasBackup := len(r.Members) > 1
 	switch {
-	case drops == "" && found.state == api.PairOK && len(f.fullConntrack()) > 0: // the caller adds the cause
+	case drops == "" && found.state == api.PairOK && len(f.fullConntrack()) > 0: // conntrackOr adds the cause
 		found.state = api.PairDiffers
 	case drops == "": // nothing to add
 	case found.state == api.PairOK && hasBackup:
@@ -27,12 +29,13 @@ func (f facts) withFirewalls(r eligibility.Router, found finding) finding {
 	return found
 }
 
-// firewallDrops reports whether the rules of a node are known to drop adverts.
+// firewallDrops reports whether n's firewall rules are known to drop adverts. It's false while n's conntrack table is
+// full, because the kernel then rejects adverts with the same error as a rule would.
 func (f facts) firewallDrops(n eligibility.Node) bool {
 	return (n.DropsReceived || n.DropsSent) && !f.Silent(n) && !n.ConntrackFull
 }
 
-// droppingFirewalls lists the firewalls that drop adverts.
+// droppingFirewalls returns a clause that says which nodes' firewalls drop adverts, or "" if none do.
 func (f facts) droppingFirewalls() string {
 	var all []string
 	add := func(what string, drops func(eligibility.Node) bool) {

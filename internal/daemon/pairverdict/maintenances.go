@@ -7,18 +7,21 @@ import (
 )
 
 const (
-	// returnTime is how long a healthy node may need after a maintenance, until its trackers and checks have risen.
+	// returnTime is how long a healthy node may need after maintenance for its trackers and health checks to come up.
 	returnTime = 10 * time.Second
-	// startTime replaces it while the node still waits for first results.
+	// startTime applies instead of returnTime while the cause is api.CauseStarting, as when the node is still waiting
+	// for its first check results.
 	startTime = time.Minute
 )
 
-// Maintenances finds the faults that outlast a maintenance. Those change no state, so nothing else would report them.
-// It maps the name of a part to the end of its maintenance, which is zero while that lasts.
+// Maintenances detects faults that remain after maintenance has ended. Maintenance and a fault both show as "not
+// redundant", so there's no change of state that would get such a fault reported. It maps a part's name to the time
+// when its maintenance ended, or to zero while it's still in maintenance.
 type Maintenances map[string]time.Time
 
-// Record records the present cause of a part, which is empty if the part is well. It reports whether a fault has
-// outlasted a maintenance, until the caller calls Forget.
+// Record notes a part's current cause, which is empty if the part is OK. It returns when the part's maintenance ended,
+// and whether the part still has a fault although it has had time to recover. It keeps reporting such a fault until
+// Forget is called.
 func (m Maintenances) Record(part string, cause api.Cause, now time.Time) (ended time.Time, outlasted bool) {
 	ended, known := m[part]
 	switch {
@@ -35,7 +38,8 @@ func (m Maintenances) Record(part string, cause api.Cause, now time.Time) (ended
 	return ended, outlasted
 }
 
-// Forget forgets a maintenance that has ended, because a later state of the part has been reported.
+// Forget drops the record of a part's maintenance, unless that's still going on. Call it once a later state of the part
+// has been reported.
 func (m Maintenances) Forget(part string) {
 	if !m[part].IsZero() {
 		delete(m, part)

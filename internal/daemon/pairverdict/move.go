@@ -9,13 +9,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
-// moveOr returns a remedy for an outage. A move comes first, because the repair may end with a comment for the shell.
+// moveOr returns the remedy for an outage: to move the VIP if that would help, or else to follow the advice in repair.
+// The move comes first in the text, because repair may end with a shell comment.
 func (f facts) moveOr(r eligibility.Router, repair string) string {
 	return phrase.IfSet("%s, or ", f.move(r)) + repair
 }
 
-// move returns the command that moves the address to a node without the master's fault. It is empty if no such node is
-// known.
+// move returns advice on how to move r's VIPs to a node that doesn't share the master's fault. It returns "" if no
+// better node is known, since any other move would be refused or take the outage along.
 func (f facts) move(r eligibility.Router) string {
 	master, served := r.Master()
 	if !served || f.unreached(r) {
@@ -40,13 +41,14 @@ func (f facts) move(r eligibility.Router) string {
 	return ""
 }
 
-// unreached reports whether the real servers of a router's service do not answer at the virtual address. The cause is
-// usually on these servers, so a move would not help.
+// unreached reports whether r has a service whose real servers don't answer at the VIP. The cause is usually on those
+// servers, so moving the VIP wouldn't help.
 func (f facts) unreached(r eligibility.Router) bool {
 	return slices.ContainsFunc(f.Unreached, func(name string) bool { return slices.Contains(r.Services, name) })
 }
 
-// servesBetter reports whether a node has something that the master lacks, and lacks nothing else.
+// servesBetter reports whether clients would gain something and lose nothing if other replaced master. It's false for a
+// node that has never been heard from.
 func (f facts) servesBetter(r eligibility.Router, other, master eligibility.Member) bool {
 	if len(f.Losses(r, master, other)) > 0 || f.Hindrances(r, other).Has(hindrance.Unheard) {
 		return false

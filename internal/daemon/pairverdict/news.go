@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// News describes parts that have changed, while the pair has kept its state.
+// News describes parts whose state has changed while the pair's overall state stayed the same.
 type News struct {
 	Text, Remedy string
 	Cause        Cause // zero for good news
@@ -18,7 +18,9 @@ type News struct {
 	Good         bool // all these parts have recovered
 }
 
-// NewsOf begins with the worst of the changed parts, and ends with those that keep the pair in its state.
+// NewsOf summarizes the parts in changed, which must not be empty. The text starts with the worst of them, which also
+// supplies the cause and the remedy. It ends by naming the unchanged parts that keep the pair in its overall state,
+// pair. since is when the change began.
 func NewsOf(changed, unchanged []Part, pair api.PairState, since time.Time) *News {
 	names := func(parts []Part, state api.PairState) string {
 		inState := slicesx.Filter(parts, func(p Part) bool { return p.State == state })

@@ -9,21 +9,26 @@ import (
 	"github.com/haldir-lb/haldir/internal/hindrance"
 )
 
-// Part is the verdict on one virtual router, service or node. The pair has only the worst of their states.
+// Part is the verdict on one virtual router, service or node. The pair's state only shows the worst problem, so without
+// parts, one lasting outage would mask every later one.
 type Part struct {
 	Name string // "web" for a virtual router, otherwise "service web" or "node lvs2"
-	// State is never PairDiffers, which every reload passes through.
+	// State is never PairDiffers. That counts as OK here, because every reload passes through it.
 	State        api.PairState
 	Cause        Cause
 	Text, Remedy string // empty for PairOK
 	IsNode       bool
-	// CheckFails is true if a tracker or the real servers are down, which a start or a lost message does not cause.
+	// CheckFails is true for a service with too few real servers, and for a virtual router that isn't OK while a node
+	// has a failing tracker or lacks something that clients need. A start or a lost message doesn't set it, so that
+	// restarting haldir a few times doesn't look like a crash loop.
 	CheckFails bool
-	// Implied is true for a node while the state of a virtual router shows whether the pair is redundant.
+	// Implied is true for a node as long as any virtual router is in a state other than "not served". The routers'
+	// states then already reveal a node that's out, so it shouldn't be reported again.
 	Implied bool
 }
 
-// Parts returns the parts of a verdict. It leaves out a service whose state is unknown.
+// Parts judges each virtual router, service and node separately. v must be the result of Judge for the same facts. A
+// service is left out while its state is unknown.
 func Parts(known eligibility.Facts, v Verdict) []Part {
 	f := facts{known}
 	unserved := f.unserved(v.By)
@@ -64,11 +69,12 @@ func (f facts) routerPart(r eligibility.Router) Part {
 	}
 }
 
-// serviceParts returns the services of a router. The list unserved is sorted.
+// serviceParts returns a Part for each of r's services whose state is known. unserved lists the services that have too
+// few real servers, and must be sorted.
 func (f facts) serviceParts(r eligibility.Router, unserved []string) (parts []Part) {
 	master, _ := r.Master()
 	node, known := f.Node(master.Node)
-	f.Routers = []eligibility.Router{r} // for the remedy
+	f.Routers = []eligibility.Router{r} // limits poolRemedy to this router; f is a copy
 	remedy := ""
 	for _, name := range r.Services {
 		part := Part{Name: "service " + name, State: api.PairOK}
@@ -89,7 +95,8 @@ func (f facts) serviceParts(r eligibility.Router, unserved []string) (parts []Pa
 	return parts
 }
 
-// nodePart states whether a node is out as a whole.
+// nodePart judges a node independently of any virtual router. The node is "not redundant" if it's in maintenance,
+// stopped, silent or has never been heard from, and OK otherwise.
 func (f facts) nodePart(n eligibility.Node) Part {
 	part := Part{Name: "node " + n.Name, State: api.PairOK, IsNode: true}
 	member := eligibility.Member{Node: n.Name}

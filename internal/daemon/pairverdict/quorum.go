@@ -9,7 +9,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// poolCause returns the cause for a service of which one of the masters reaches too few real servers.
+// poolCause returns the cause for a service that has too few real servers. It blames the first of the named masters
+// that has this problem.
 func (f facts) poolCause(service string, masters []string) Cause {
 	n, _ := slicesx.Find(f.Nodes, func(n eligibility.Node) bool {
 		return slices.Contains(masters, n.Name) && slices.Contains(n.Unserved, service)
@@ -17,7 +18,8 @@ func (f facts) poolCause(service string, masters []string) Cause {
 	return Cause{Name: api.CauseRealServers, Node: n.Name}
 }
 
-// quorumLine returns the line about services with too few real servers, with where their clients go in the meantime.
+// quorumLine returns the verdict's line about services that have too few real servers. A service counts as "not served"
+// even if it's in panic or using its sorry server, so the line also says where its clients are going.
 func (f facts) quorumLine(services []string) string {
 	var inPanic, withSorry, sorryServers []string
 	for _, name := range services {
@@ -49,7 +51,7 @@ func (f facts) quorumLine(services []string) string {
 	case len(inPanic) == len(services):
 		finding = "pass their checks"
 	case slices.ContainsFunc(services, hasPanic):
-		// The master may be in a panic, which a backup cannot see. Or the servers fail only at the virtual address.
+		// The master may be in panic, which a backup can't see, or the servers may only fail at the VIP.
 		finding = "are known to work"
 	}
 	return fmt.Sprintf("Not served: too few real servers of %s %s%s%s.",

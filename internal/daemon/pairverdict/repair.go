@@ -12,8 +12,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// repairOf returns how to repair a node, and whether only a server has to be started there. It doesn't point to the
-// status of the local node, which the user has just read.
+// repairOf returns advice on fixing whatever keeps the node n from serving r. server is true if the only thing to start
+// or fix is a tracked server, such as a proxy. The advice never refers to the local node's status, which the operator
+// has just read.
 func repairOf(r eligibility.Router, member eligibility.Member, n eligibility.Node) (step string, server bool) {
 	details := "; haldir status there shows the details"
 	if n.Here {
@@ -45,7 +46,8 @@ func repairOf(r eligibility.Router, member eligibility.Member, n eligibility.Nod
 	return fmt.Sprintf("fix the problem on %s: %s%s", member.Node, what, details), false
 }
 
-// trackerOf returns the tracker with a name. It is zero if only the configuration of another node has it.
+// trackerOf returns the tracker of r that a hindrance's subject names. It returns the zero Tracker if only another
+// node's config has it.
 func trackerOf(r eligibility.Router, name string) config.Tracker {
 	t, _ := slicesx.Find(r.Trackers, func(t config.Tracker) bool {
 		asSubject := hindrance.NamesOf(t.Name()).First()
@@ -54,7 +56,8 @@ func trackerOf(r eligibility.Router, name string) config.Tracker {
 	return t
 }
 
-// drained reports whether a node is kept out by a tracker of the kind that operators use for that purpose.
+// drained reports whether a node is kept out of the election by a file, number or script tracker. Operators use those
+// to take a node out of service on purpose.
 func drained(r eligibility.Router, member eligibility.Member) bool {
 	name := member.Ineligible.Subjects.First()
 	kind := trackerOf(r, name).Kind
@@ -69,10 +72,11 @@ func refusesCertificates(r eligibility.Router, member eligibility.Member, n elig
 	return len(names) > 0 && !slices.ContainsFunc(names, hasOtherCause)
 }
 
-// leaderPaths are the last elements of the paths whose check a healthy replica fails.
+// leaderPaths are the final elements of URL paths, such as /primary, whose check fails on a healthy replica.
 var leaderPaths = []string{"primary", "leader", "master", "read-write"}
 
-// startServers returns how to start the servers that are down on a node.
+// startServers returns advice to start the tracked servers that are down on a node. If a backup's tracker looks like a
+// leader check but lacks leader = true, it suggests that setting first.
 func startServers(r eligibility.Router, member eligibility.Member) string {
 	verb := "start "
 	replica := false
@@ -102,7 +106,8 @@ func startServers(r eligibility.Router, member eligibility.Member) string {
 	return step
 }
 
-// repairResource returns how to repair a node whose units or cloud addresses have failed; empty if something else has.
+// repairResource returns advice for a node that has a problem with a systemd unit or a cloud address. It returns "" for
+// any other problem.
 func repairResource(member eligibility.Member) string {
 	unit := member.Lack.Subjects.First()
 	switch {
