@@ -15,8 +15,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// addAnycast adds the [[anycast]] blocks to a status that already has the verdict on the pair. If there are no virtual
-// routers, the verdict on the blocks replaces that on the pair. A block that is not well is a problem.
+// addAnycast adds the [[anycast]] blocks to s, which must already have the pair's verdict. If there are no virtual
+// routers, the verdict on the blocks replaces it. Each block that's withdrawn or failing is listed as a problem.
 func (v *View) addAnycast(s *api.Status) {
 	if len(v.Config.Anycast) == 0 {
 		return
@@ -48,8 +48,8 @@ func (v *View) addAnycast(s *api.Status) {
 	}
 }
 
-// JudgeAnycast returns the verdict of a node that has only [[anycast]] blocks. Unlike the status, it does not compare
-// their addresses with those in the kernel.
+// JudgeAnycast returns the verdict for a node that has only [[anycast]] blocks. Unlike View.Status, it doesn't check
+// which of their VIPs are actually in the kernel.
 func JudgeAnycast(in eligibility.Inputs) pairverdict.Verdict {
 	v := View{Inputs: in}
 	offers := slicesx.Map(in.Config.Anycast, func(block config.Anycast) pairverdict.Offer {
@@ -81,7 +81,8 @@ func (v *View) anycast(block config.Anycast) api.AnycastStatus {
 	return out
 }
 
-// offer compares the state of a block with the addresses that the kernel has.
+// offer prepares an [[anycast]] block for pairverdict.JudgeOffers. It starts from the state that the director decided
+// on, and corrects it if the kernel's addresses don't match or the block's clients aren't being served.
 func (v *View) offer(a api.AnycastStatus) pairverdict.Offer {
 	state := v.Offers[a.Name]
 	clients := v.Clients[a.Name]
@@ -98,7 +99,7 @@ func (v *View) offer(a api.AnycastStatus) pairverdict.Offer {
 		return host
 	}
 	o.Addresses = slicesx.Map(a.Addresses, withoutLength)
-	// These addresses are missing although the block is offered, or present although it is withdrawn.
+	// These VIPs are missing although the block is offered, or present although it is withdrawn.
 	wrong := slicesx.Filter(a.Addresses, func(address api.AddressStatus) bool {
 		return address.Present != nil && *address.Present != o.Offered
 	})
@@ -134,7 +135,8 @@ func (v *View) offer(a api.AnycastStatus) pairverdict.Offer {
 	return o
 }
 
-// offersInPanic reports whether no service of a block has its quorum, and one of them uses its failed servers.
+// offersInPanic reports whether all of a block's services have lost their quorum and at least one is in panic, which
+// means that it still sends clients to its failed real servers.
 func (v *View) offersInPanic(block string) (panics bool) {
 	for listen, s := range config.Listeners(v.Config.Services) {
 		if s.Router(listen) != block {
@@ -149,7 +151,7 @@ func (v *View) offersInPanic(block string) (panics bool) {
 	return panics
 }
 
-// anycastProblems adds the problems of a block that its verdict does not have.
+// anycastProblems adds the problems of an [[anycast]] block that its line in the verdict doesn't cover.
 func anycastProblems(addf func(string, ...any), a api.AnycastStatus) {
 	what := fmt.Sprintf("anycast %q", a.Name)
 	for _, t := range a.Trackers {

@@ -49,7 +49,8 @@ func (v *View) evidence(judged pairverdict.Verdict, facts eligibility.Facts) str
 	return ""
 }
 
-// listenerTraffic returns what the clients of a listener got.
+// listenerTraffic returns whether clients' recent connections to a listener completed or failed, or nil if nothing is
+// known. If they fail and this host's firewall blocks them, the remedy is about the firewall.
 func (v *View) listenerTraffic(s config.Service, listen netip.AddrPort) *api.TrafficStatus {
 	seen := v.Traffic.Services[desired.ServiceKey(s, listen)]
 	out := v.traffic(s, seen.Outcome, seen.Suspects...)
@@ -62,7 +63,8 @@ func (v *View) listenerTraffic(s config.Service, listen netip.AddrPort) *api.Tra
 	return out
 }
 
-// serverTraffic returns what the clients of a real server got. It omits failures that this host has caused.
+// serverTraffic is like listenerTraffic for one real server. It leaves out the failures if this host's firewall blocks
+// the listener, because they then say nothing about the server.
 func (v *View) serverTraffic(s config.Service, listen netip.AddrPort, server ipvsctl.DestKey) *api.TrafficStatus {
 	o := v.Traffic.Services[desired.ServiceKey(s, listen)].Servers[server]
 	if o.Failed > 0 {
@@ -73,7 +75,8 @@ func (v *View) serverTraffic(s config.Service, listen netip.AddrPort, server ipv
 	return v.traffic(s, o, server.Address)
 }
 
-// traffic converts what the clients of some servers got. It returns nil if nothing is known.
+// traffic converts the outcome of clients' connections to its API form, or returns nil if nothing is known. servers are
+// the real servers that the remedy blames for any failures.
 func (v *View) traffic(s config.Service, o clientwatch.Outcome, servers ...netip.Addr) *api.TrafficStatus {
 	if o == (clientwatch.Outcome{}) {
 		return nil
@@ -89,7 +92,8 @@ func (v *View) traffic(s config.Service, o clientwatch.Outcome, servers ...netip
 	return out
 }
 
-// trafficProblems adds the real servers at which the attempts of clients fail, and a service without room for them.
+// trafficProblems adds a problem for each real server at which clients' connections fail, and one if all of the
+// service's real servers have reached their connection limit. what is the service's name in the text.
 func trafficProblems(addf func(string, ...any), what string, s api.ServiceStatus) {
 	if s.Traffic != nil && s.Traffic.Full {
 		addf("%s: all real servers have reached their upper limit%s", what, phrase.Remedy(clientwatch.FullRemedy))

@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// syncStatus reports on the synchronisation of connections, and returns nil if it is not configured.
+// syncStatus returns the status of the connection sync, or nil if it isn't configured.
 func (v *View) syncStatus() *api.SyncStatus {
 	daemons := desired.SyncDaemons(v.Config)
 	if len(daemons) == 0 {
@@ -69,7 +69,7 @@ func syncProblems(addf func(string, ...any), s *api.SyncStatus) {
 	}
 }
 
-// peerConnections returns the counts that the other directors reported lately.
+// peerConnections returns the connection counts that the other nodes have reported, leaving out silent nodes.
 func (v *View) peerConnections() []api.SyncOther {
 	var out []api.SyncOther
 	for _, p := range v.Peers {

@@ -31,7 +31,8 @@ func (v *View) addChecks(out *api.RealStatus, s config.Service, targets []health
 	}
 }
 
-// Check converts a target's verdict to its status entry.
+// Check converts a health check's verdict to its API form. It marks the result as stale if it's overdue, or was carried
+// over from before a restart and hasn't been confirmed since.
 func Check(t healthcheck.Target, verdict healthcheck.Verdict, now time.Time) api.CheckStatus {
 	out := api.CheckStatus{
 		Target:   t.ID,
@@ -62,14 +63,16 @@ func Check(t healthcheck.Target, verdict healthcheck.Verdict, now time.Time) api
 	return out
 }
 
-// staleAfter is how old a verdict can get while its checks run normally.
+// staleAfter returns the age beyond which a target's last check counts as overdue.
 func staleAfter(t healthcheck.Target) time.Duration {
 	const slack = 2 * time.Second
 	longestPause := max(t.Every, t.EveryDoubt, t.EveryDown, t.EverySteady)
 	return 2*longestPause + t.Timeout + slack
 }
 
-// addReach updates a real server's status if the server does not answer at the virtual address.
+// addReach updates the status of a real server that passes its health checks but doesn't answer at the VIP. id
+// identifies the check that tests this. The server is shown as down if blamed is true, meaning that the pool counts it
+// as down for that reason. Otherwise it only gets a warning.
 func (v *View) addReach(out *api.RealStatus, id string, blamed bool) {
 	reach := v.Health[id]
 	unreached := id != "" && desired.Answers(reach) == healthcheck.Down
@@ -86,8 +89,8 @@ func (v *View) addReach(out *api.RealStatus, id string, blamed bool) {
 	out.HealthSince = reach.Since
 }
 
-// drainsUntil returns when a failed server that is still in the kernel loses its connections, or zero. The drain of an
-// operator may end first.
+// drainsUntil returns when a failed real server's remaining connections will be cut, which is sooner if an operator's
+// drain ends first. It returns zero if the server isn't in the kernel or isn't draining after a failure.
 func drainsUntil(r api.RealStatus, entry desired.Entry) time.Time {
 	if r.Weight == nil || entry.CutAt.IsZero() {
 		return time.Time{}

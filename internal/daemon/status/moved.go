@@ -8,7 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// moved returns the state of a router's moved addresses for the status. It is nil if there are none.
+// moved returns the status of the addresses that a cloud provider moves to r's master, or nil if there are none.
 func (v *View) moved(r config.VRRP) *api.MovedStatus {
 	m, ok := v.CloudMoves[config.Block(r.Name)]
 	if !ok {

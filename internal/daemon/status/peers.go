@@ -22,19 +22,19 @@ import (
 )
 
 const (
-	// convergeTime is how long two directors may differ before that is reported: each runs its own
-	// checks, and messages take time.
+	// convergeTime is how long two nodes may disagree before that's reported. Each runs its own checks, and messages
+	// take time to arrive.
 	convergeTime = 5 * time.Second
-	// startTime is how long a newly started director may take to share overrides. The other directors try to reach it
+	// startTime is how long a node that has just started may take to share overrides. The other nodes try to reach it
 	// every five seconds.
 	startTime = 10 * time.Second
-	// reportTime is how long it may take until a peer reports that it heard an announcement.
+	// reportTime is how long another node may take to report that it heard one of our announcements.
 	reportTime = 3 * time.Second
-	// maxDifferences is how many differences between two configurations are listed as problems.
+	// maxDifferences is how many differences between two configs are listed as problems.
 	maxDifferences = 10
 )
 
-// director returns the last report of another director, and how that director differs from this node.
+// director returns another node's entry in the status: what its last message said, and how it differs from this node.
 func (v *View) director(p peermsg.Peer) api.DirectorStatus {
 	out := api.DirectorStatus{
 		Node:        p.Node,
@@ -84,15 +84,15 @@ func (v *View) director(p peermsg.Peer) api.DirectorStatus {
 	return out
 }
 
-// presentAge adds the time since the arrival of a message to an age in that message.
+// presentAge brings an age from a status message up to date, by adding the time since the message arrived.
 func presentAge(reportedMillis int64, arrived, now time.Time) api.Milliseconds {
 	reported := time.Duration(reportedMillis) * time.Millisecond
 	sinceArrival := now.Sub(arrived)
 	return api.MillisecondsOf(reported + sinceArrival)
 }
 
-// runsHaldir reports whether adverts from an address are those of a director. If a director sends its messages over
-// IPv4, any IPv6 address might belong to it.
+// runsHaldir reports whether the sender of an advert also sends status messages, and so runs haldir rather than, say,
+// keepalived. If a node sends its messages over IPv4, any IPv6 address might belong to it.
 func (v *View) runsHaldir(from netip.Addr) bool {
 	return slices.ContainsFunc(v.Peers, func(p peermsg.Peer) bool {
 		sameAddress := p.From.WithZone("") == from
@@ -101,14 +101,15 @@ func (v *View) runsHaldir(from netip.Addr) bool {
 	})
 }
 
-// otherJudgements lists the targets whose health the two directors have seen differently for longer
-// than convergeTime.
+// otherJudgements lists the health checks that are up on this node and down on p, or the reverse. It skips those whose
+// result here has changed within convergeTime.
 func (v *View) otherJudgements(p peermsg.Peer) []api.OtherJudgement {
 	theirs := make(map[string]peermsg.NotUp, len(p.NotUp))
 	for _, n := range p.NotUp {
 		theirs[n.ID] = n
 	}
-	// Only a whole message about the same targets shows that an unlisted one is up.
+	// Messages only list the targets that aren't up. So a missing target is only known to be up if the message is
+	// complete and the node has the same config.
 	listIsComplete := !p.Partial && p.ConfigDigest == v.Config.Digest()
 	var out []api.OtherJudgement
 	for _, id := range slices.Sorted(maps.Keys(v.Health)) {
@@ -135,13 +136,14 @@ func (v *View) otherJudgements(p peermsg.Peer) []api.OtherJudgement {
 	if len(out) == 0 || len(v.Overrides) == 0 {
 		return out
 	}
-	// A server that is taken out gets no clients from either node, and stops and starts in a deployment.
+	// Ignore the servers that an override has taken out. They get no clients from either node, and are stopped and
+	// started during a deployment.
 	inUse := v.Probes.OfServersInUse(v.Config, v.Overrides)
 	return slices.DeleteFunc(out, func(j api.OtherJudgement) bool { return !inUse[j.Target] })
 }
 
-// unsharedOverrides lists the overrides that only one of the two directors has. An override that was just
-// set or ended here may still be on its way to the peer, or the peer's next message may.
+// unsharedOverrides lists the overrides that either this node or p has, but not both. It skips those that were just set
+// or ended here, because the change or p's next message may still be on its way.
 func (v *View) unsharedOverrides(p peermsg.Peer) []api.OtherOrder {
 	ours := v.Overrides.ForPeers()
 	var out []api.OtherOrder
@@ -163,13 +165,15 @@ func (v *View) unsharedOverrides(p peermsg.Peer) []api.OtherOrder {
 	return out
 }
 
-// peerProblems adds the differences between the directors that matter at a takeover. If a sender merely uses the name
-// of another director, peerProblems reports only the sender's address.
+// peerProblems adds the problems with other nodes: duplicate names, nodes that commands can't reach, and differences
+// that would matter after a takeover. directors must be the status entries for v.Peers. A sender that merely uses
+// another node's name is only reported as a duplicate.
 func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorStatus) {
 	trusted := eligibility.Trusted(v.Config, v.Masters, v.Peers)
 	for i, d := range directors {
 		if d.Silent {
-			// Without a key this is no problem, because keepalived might have replaced haldir on that node.
+			// Without a pair key, adverts without messages aren't a problem, because keepalived might have replaced
+			// haldir on that node.
 			isItsAddress := func(a netip.Addr) bool { return AddressText(a) == d.Address }
 			senders := slices.Collect(maps.Values(v.AdvertSenders))
 			advertises := slices.ContainsFunc(senders, isItsAddress)
@@ -216,8 +220,8 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 	}
 }
 
-// silentNodeProblems adds the nodes that are not heard, if there are more than two. The verdict names such a node
-// only if no other one can take over.
+// silentNodeProblems adds a problem for each node whose messages aren't arriving, unless it was in maintenance. It only
+// does so if there are more than two nodes, because the verdict then stays OK as long as another backup can take over.
 func (v *View) silentNodeProblems(addf func(string, ...any)) {
 	nodes := v.Config.Nodes()
 	if len(v.Config.VRRP) == 0 || len(nodes) <= 2 || v.Now.Sub(v.Since) <= peermsg.Silence {
@@ -234,7 +238,7 @@ func (v *View) silentNodeProblems(addf func(string, ...any)) {
 	}
 }
 
-// configProblems adds how the configuration of another director differs.
+// configProblems adds a problem saying that d's config differs from ours, followed by up to maxDifferences details.
 func (v *View) configProblems(addf func(string, ...any), d api.DirectorStatus) {
 	remedy := "install the same config on both nodes and reload"
 	if d.Sharing != nil {
@@ -252,7 +256,7 @@ func (v *View) configProblems(addf func(string, ...any), d api.DirectorStatus) {
 	}
 }
 
-// overrideProblem adds an override that only one of the two directors has.
+// overrideProblem adds a problem for an override that's only set on this node or only on d.
 func overrideProblem(addf func(string, ...any), d api.DirectorStatus, o api.OtherOrder) {
 	where := "here but not on " + d.Node
 	other := d.Node
@@ -273,7 +277,8 @@ func overrideProblem(addf func(string, ...any), d api.DirectorStatus, o api.Othe
 		o.What, o.Real, o.Service, where, phrase.Remedy(remedy))
 }
 
-// waitingMaintenance lists the requests that wait until the node they concern can be reached.
+// waitingMaintenance adds a problem for each request to turn another node's maintenance on or off that's still waiting
+// for that node to become reachable.
 func (v *View) waitingMaintenance(addf func(string, ...any)) {
 	for _, o := range v.Records {
 		// In a request about maintenance, the field Real holds the name of the node.
@@ -292,8 +297,8 @@ func (v *View) waitingMaintenance(addf func(string, ...any)) {
 	}
 }
 
-// namesake returns the address of a different director with the same name as d. It is empty if there is none, or if
-// that director might be an earlier process of d.
+// namesake returns the address of a node in directors that has the same name as d but a different address. It returns
+// "" if there's none, or if the entry might just be d itself from before a restart.
 func namesake(directors []api.DirectorStatus, d api.DirectorStatus) string {
 	other, _ := slicesx.Find(directors, func(o api.DirectorStatus) bool {
 		sameNameElsewhere := o.Node == d.Node && o.Address != d.Address
@@ -303,8 +308,9 @@ func namesake(directors []api.DirectorStatus, d api.DirectorStatus) string {
 	return other.Address
 }
 
-// unheard lists the addresses whose last announcement by this node, by ARP or neighbour discovery,
-// did not reach the other director. Only a director on the same link can hear them.
+// unheard lists the VIPs that this node has announced as master, by gratuitous ARP or neighbor advertisement, without d
+// hearing the last announcement. It only covers VIPs for which d should have heard it, which requires d to be on the
+// same link.
 func (v *View) unheard(d api.DirectorStatus) []netip.Addr {
 	if d.Partial {
 		return nil // its messages might have no room for all that it has heard

@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
-// virtualMAC returns the state of a router's virtual interface, or nil if the router has none.
+// virtualMAC returns the status of the interface that carries r's virtual MAC address, or nil if r doesn't use one.
 func (v *View) virtualMAC(r config.VRRP) *api.VirtualMAC {
 	link, has := desired.VirtualLink(r)
 	if !has {
@@ -40,7 +40,9 @@ func (v *View) virtualMAC(r config.VRRP) *api.VirtualMAC {
 	return out
 }
 
-// virtualMACProblem returns what is wrong with the virtual interface of a router, or an empty string.
+// virtualMACProblem describes what's wrong with the interface that carries r's virtual MAC address, or returns "". The
+// interface should be up only while this node holds the VIPs. releasing is true if the node is no longer master but
+// hasn't released them yet.
 func virtualMACProblem(r api.RouterStatus, releasing bool) string {
 	m := r.VirtualMAC
 	holds := vrrpstate.Holds(r.State) || releasing

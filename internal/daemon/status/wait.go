@@ -9,8 +9,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
-// waitOf describes why a backup has not replaced the master, from a report of the given age. It is nil if there is
-// nothing to explain.
+// waitOf explains why a backup hasn't preempted the master. age is how old w is, and is deducted from the time left. It
+// returns nil if the backup isn't waiting.
 func waitOf(w peermsg.Wait, age time.Duration) *api.Wait {
 	reason := policy.Reason(w.Reason)
 	switch reason {
