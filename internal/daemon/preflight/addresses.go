@@ -17,20 +17,22 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// survey asks for the owners of the virtual addresses of one interface and IP family.
+// survey finds out which hosts already answer for the VIPs of one interface and IP family, using ARP or neighbor
+// discovery.
 type survey struct {
 	ifname string
 	vips   []netip.Addr
-	// nodes are the permanent addresses of this host and of its peers. A host that answers for one of them is a node, or
-	// answers for every address, as the network of some clouds does.
+	// nodes are this host's own addresses and those in the peers setting, without any VIPs. A host that answers for one
+	// of them is either a node or answers for every address, as some cloud networks do.
 	nodes []netip.Addr
 
+	// owners maps each address that got an answer to the MAC address that gave it. ask sets both fields.
 	owners map[netip.Addr]net.HardwareAddr
 	err    error
 }
 
-// planSurveys returns the surveys for the virtual addresses that this host does not hold. It omits the blocks
-// whose master may be silent for longer than listenFor.
+// planSurveys groups the VIPs that this host doesn't hold into surveys, without sending anything. It skips blocks whose
+// advert interval is listenFor or longer, because their master might go unheard and be mistaken for an unrelated host.
 func planSurveys(cfg *config.Config, host *facts.Host) (all []*survey) {
 	for _, v := range cfg.VRRP {
 		if !v.RunsHere() || v.Interval >= listenFor {
@@ -54,7 +56,8 @@ func planSurveys(cfg *config.Config, host *facts.Host) (all []*survey) {
 	return all
 }
 
-// nodeAddresses returns the known addresses of the nodes on an interface, in the IP family of a virtual address.
+// nodeAddresses returns the addresses that the nodes are known to have on an interface, in the same IP family as vip.
+// It leaves out the VIPs.
 func nodeAddresses(cfg *config.Config, host *facts.Host, ifname string, vip netip.Addr) (all []netip.Addr) {
 	for _, a := range host.Addresses {
 		if a.Interface == ifname {
@@ -73,11 +76,12 @@ func nodeAddresses(cfg *config.Config, host *facts.Host, ifname string, vip neti
 const (
 	// askFor is how long a survey waits for answers. It leaves time to open and close sockets within listenFor.
 	askFor = 2 * time.Second
-	// askAtOnce is a number of answers that fits into the buffer of a socket.
+	// askAtOnce is how many addresses are probed at a time, so that the answers fit into a socket's buffer.
 	askAtOnce = 100
 )
 
-// ask sets the owners. Its probes do not change where other hosts send their packets.
+// ask probes the survey's addresses, and stores the result in s.owners and s.err. The probes don't change where other
+// hosts send their packets.
 func (s *survey) ask(ctx context.Context) {
 	s.owners = make(map[netip.Addr]net.HardwareAddr)
 	batches := slices.Collect(slices.Chunk(slices.Concat(s.nodes, s.vips), askAtOnce))
@@ -92,14 +96,16 @@ func (s *survey) ask(ctx context.Context) {
 	}
 }
 
-// stranger returns the MAC address of a host that has a virtual address, unless it is known to be a node.
+// stranger returns the MAC address that answered for vip. found is false if nobody answered, or if the same MAC address
+// also answered for one of s.nodes.
 func (s *survey) stranger(vip netip.Addr) (mac string, found bool) {
 	owner, answered := s.owners[vip]
 	isNode := slices.ContainsFunc(s.nodes, func(a netip.Addr) bool { return slices.Equal(s.owners[a], owner) })
 	return owner.String(), answered && !isNode
 }
 
-// usedAddresses returns a warning for each host that has addresses of a block whose master was not heard.
+// usedAddresses returns a warning for each host that answers for a block's VIPs although no adverts were heard from
+// that block's master. It also warns about surveys that failed.
 func usedAddresses(cfg *config.Config, surveys []*survey, heard []facts.Advert) (found config.Diagnostics) {
 	for _, s := range surveys {
 		if s.err != nil && !errors.Is(s.err, arp.ErrNoARP) {
@@ -123,7 +129,7 @@ func usedAddresses(cfg *config.Config, surveys []*survey, heard []facts.Advert) 
 	return found
 }
 
-// strangers returns the addresses of a block that other hosts have, by their MAC address.
+// strangers returns the block's VIPs that are in use by hosts not known to be nodes, keyed by MAC address.
 func strangers(v config.VRRP, surveys []*survey) map[string][]string {
 	used := make(map[string][]string)
 	for _, placed := range v.Placed() {
@@ -137,7 +143,8 @@ func strangers(v config.VRRP, surveys []*survey) map[string][]string {
 	return used
 }
 
-// isFromMaster reports whether an advert shows that a block has a master, which may have more addresses than it lists.
+// isFromMaster reports whether an advert shows that the block v has a master. One shared VIP is enough, since the
+// master may hold more VIPs than it advertises. A block without advertised VIPs is matched by interface and router ID.
 func isFromMaster(v config.VRRP, a facts.Advert) bool {
 	if len(v.Addresses) == 0 {
 		return a.Interface == v.Interface && a.VRID == v.RouterID
@@ -145,7 +152,7 @@ func isFromMaster(v config.VRRP, a facts.Advert) bool {
 	return slices.ContainsFunc(v.Addresses, func(p netip.Prefix) bool { return slices.Contains(a.Addresses, p.Addr()) })
 }
 
-// advertRemedy returns what to change if the adverts of a block do not arrive.
+// advertRemedy returns what to change if a block's adverts don't arrive.
 func advertRemedy(v config.VRRP) string {
 	if len(v.Peers) > 0 {
 		return "check the addresses in peers and allow IP protocol 112"

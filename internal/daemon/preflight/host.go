@@ -20,8 +20,9 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl/ipvsnl"
 )
 
-// Director checks whether this host can be a director with a configuration. It returns either errors or warnings. If
-// there are no errors, it listens to the network for a few seconds, and also lists the tests that passed.
+// Director runs the host checks of haldir check --director, which tell whether this host can be a node with the given
+// config. If the kernel lacks something, it only returns errors. Otherwise it listens to the network for a few seconds,
+// and returns warnings and a line for each test that passed.
 func Director(ctx context.Context, cfg *config.Config) (errs, warnings config.Diagnostics, passed []string) {
 	errs, kernelWarnings := Kernel(ctx, cfg)
 	if len(errs) > 0 {
@@ -60,9 +61,10 @@ func Kernel(ctx context.Context, cfg *config.Config) (errs, warnings config.Diag
 	return nil, slices.Concat(ipvsWarnings, snatWarnings, lingerWarnings)
 }
 
-// checkIPVS returns an error for each feature that the configured services need and this kernel lacks: IPVS itself, the
-// module of a scheduler, or a type of tunnel. The warnings list the features that might be missing. checkIPVS does not
-// make the kernel load a module.
+// checkIPVS returns an error for each feature that the configured services need and this kernel lacks: IPVS itself, a
+// scheduler's module, or a tunnel type. It returns warnings where it can't tell. module looks up a kernel module, and
+// supports asks IPVS about a tunnel type. checkIPVS never makes the kernel load a module, so it only calls supports if
+// ip_vs is already there.
 func checkIPVS(
 	cfg *config.Config,
 	module func(string) (netif.ModuleState, error),
@@ -137,7 +139,8 @@ func checkTunnels(cfg *config.Config, supports func(ipvsctl.Tunnel) (bool, error
 	return errs, warnings
 }
 
-// checkUnits returns a warning for each unit that cannot follow its virtual router on this host.
+// checkUnits returns a warning for each systemd unit that haldir couldn't properly start and stop with its virtual
+// router on this host. problem returns what's wrong with a unit, or "", given all the units that its block lists.
 func checkUnits(cfg *config.Config, problem func(unit string, listed []string) string) (found config.Diagnostics) {
 	for _, v := range cfg.VRRP {
 		for i, unit := range v.Units {

@@ -16,8 +16,8 @@ import (
 // MaskKeepalived is the command that stops keepalived and keeps it from starting again.
 const MaskKeepalived = "systemctl mask --now keepalived"
 
-// checkKeepalived warns if keepalived is stopped now, but would start at the next boot and add one of our VIPs. The
-// doctor reports a keepalived that's running. The root is the host's file system.
+// checkKeepalived warns if keepalived is stopped now, but would start at the next boot and add one of our VIPs. A
+// keepalived that's running is left to the doctor. root is the host's file system.
 func checkKeepalived(cfg *config.Config, root fs.FS, startsAtBoot func(unit string) bool) config.Diagnostics {
 	theirs, err := keepalived.AddedAddresses(root)
 	shared := slicesx.Filter(cfg.VIPs(), func(vip netip.Addr) bool { return slices.Contains(theirs, vip) })

@@ -12,7 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
-// AdvertKeys reads the keys that sign VRRP adverts from the folder of the configuration. It fails if there are none.
+// AdvertKeys reads the keys that sign VRRP adverts from the config's directory. It fails if there are none.
 func AdvertKeys(folder string) ([]secret.Key, error) {
 	keys, err := secret.ReadAdvertKeys(folder)
 	if err == nil && len(keys) == 0 {

@@ -10,11 +10,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 )
 
-// Progress counts the checks of Pools.
+// Progress counts the health checks that Pools has to run, has finished, and has seen fail.
 type Progress struct{ All, Done, Failed int }
 
-// Pools runs every check of a configuration once, from this host. It returns all real servers, and whether each
-// would be in its pool. It calls report after each check.
+// Pools runs the real servers' health checks once from this host, and returns every real server and whether it would be
+// in its pool. Checks that need a running daemon's IPVS table count as inconclusive. It calls report after each check.
 func Pools(
 	ctx context.Context, cfg *config.Config, log *slog.Logger, report func(Progress),
 ) ([]desired.Candidate, error) {

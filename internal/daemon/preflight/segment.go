@@ -16,17 +16,17 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// listenFor is how long haldir check --director listens for other virtual routers. Their usual interval is a second.
+// listenFor is how long Listen waits for adverts from other virtual routers, which usually send one every second.
 const listenFor = 3 * time.Second
 
-// warnedFindings are the findings of the doctor that matter before haldir runs.
+// warnedFindings are the IDs of the doctor's findings that matter before haldir runs.
 var warnedFindings = []string{
 	"interface-is-port", "not-listening", "not-listening-yet", "vip-port-closed", "one-family",
 	"firewall-vrrp", "firewall-peers", "firewall-service", "firewall-close", "firewall-untested", "ipvs-conntrack",
 	"firewall-takeover", "tracker-docker-proxy",
 }
 
-// Segment is what this host has heard on the networks of a config's virtual routers.
+// Segment is what Listen found out about this host, and about the networks that a config's virtual routers are on.
 type Segment struct {
 	in      doctor.Input
 	surveys []*survey
@@ -57,7 +57,8 @@ func Listen(ctx context.Context, cfg *config.Config, ownAdverts bool) Segment {
 	return Segment{in: in, surveys: surveys}
 }
 
-// Err returns why a master or the owner of a VIP may have gone unnoticed, or nil.
+// Err returns an error if Listen couldn't listen or probe properly, so that a master or a host that uses a VIP may have
+// gone unnoticed.
 func (s Segment) Err() error {
 	for _, survey := range s.surveys {
 		if survey.err != nil {
@@ -70,12 +71,12 @@ func (s Segment) Err() error {
 	return nil
 }
 
-// Master returns an advert that lists a VIP.
+// Master returns an advert that lists vip, if one was heard. That means that a VRRP master already holds the VIP.
 func (s Segment) Master(vip netip.Addr) (advert facts.Advert, heard bool) {
 	return slicesx.Find(s.in.Segment.Adverts, func(a facts.Advert) bool { return slices.Contains(a.Addresses, vip) })
 }
 
-// Owner returns the MAC address of another host that answers for a VIP.
+// Owner returns the MAC address of another host that answers for vip, unless that host is known to be a node.
 func (s Segment) Owner(vip netip.Addr) (mac string, found bool) {
 	for _, survey := range s.surveys {
 		if mac, found := survey.stranger(vip); found {
@@ -85,12 +86,12 @@ func (s Segment) Owner(vip netip.Addr) (mac string, found bool) {
 	return "", false
 }
 
-// FreeRouterID returns a router_id for a VIP that no advert has used.
+// FreeRouterID returns a router_id that none of the adverts that were heard uses, preferably the last byte of vip.
 func (s Segment) FreeRouterID(vip netip.Addr) (id uint8, found bool) {
 	return freeRouterID(nil, vip, s.in.Segment.Adverts)
 }
 
-// Findings returns the findings of the doctor that matter before haldir runs, and one more if the firewall couldn't be
+// Findings returns the doctor's findings that matter before haldir runs, plus one more if the firewall couldn't be
 // tested.
 func (s Segment) Findings() []doctor.Finding {
 	all := slicesx.Filter(doctor.Examine(s.in), func(f doctor.Finding) bool {
@@ -103,16 +104,16 @@ func (s Segment) Findings() []doctor.Finding {
 	return all
 }
 
-// warnings warns if unrelated virtual routers use a router_id of this node, if this node's firewall drops packets
-// between the directors, or if an interface is a port of a bridge. It also warns if clients would be stopped on this
-// host, or if another host has a virtual address.
+// warnings returns what haldir check --director reports about the network: a router_id or VIP that's already in use,
+// the problems from Findings, such as a firewall that blocks the other nodes or clients, and anything that couldn't be
+// read.
 func (s Segment) warnings() config.Diagnostics {
 	cfg, heard := s.in.Config, s.in.Segment
 	if heard == nil { // no virtual router runs here
 		return nil
 	}
 	found := usedRouterIDs(cfg, heard.Adverts)
-	if len(heard.Unknown) == 0 { // otherwise a master may be unheard
+	if len(heard.Unknown) == 0 { // otherwise we may have missed a master's adverts
 		found = append(found, usedAddresses(cfg, s.surveys, heard.Adverts)...)
 	}
 	for _, f := range s.Findings() {
@@ -125,8 +126,8 @@ func (s Segment) warnings() config.Diagnostics {
 	return found
 }
 
-// usedRouterIDs returns a warning for each virtual router whose router_id is also used by an unrelated virtual router
-// with different addresses.
+// usedRouterIDs returns a warning for each of this node's virtual routers whose router_id is also used by an unrelated
+// virtual router with different VIPs.
 func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagnostics) {
 	for _, v := range cfg.VRRP {
 		advert, used := slicesx.Find(heard, func(a facts.Advert) bool { return sharesRouterID(v, a) })
@@ -147,7 +148,8 @@ func usedRouterIDs(cfg *config.Config, heard []facts.Advert) (found config.Diagn
 	return found
 }
 
-// sharesRouterID reports whether an advert is from an unrelated virtual router with the router_id of v.
+// sharesRouterID reports whether an advert is from an unrelated virtual router that uses v's router_id on the same
+// interface and in the same IP family. It's unrelated if its sender isn't in v.Peers and it lists none of v's VIPs.
 func sharesRouterID(v config.VRRP, a facts.Advert) bool {
 	sameID := a.Interface == v.Interface && a.VRID == v.RouterID
 	if !sameID || slices.Contains(v.Peers, a.Source) {
@@ -173,7 +175,7 @@ func freeRouterID(blocks []config.VRRP, vip netip.Addr, heard []facts.Advert) (i
 		if !configured && !advertised {
 			return id, true
 		}
-		id = max(1, id+1) // 255 wraps to 0, which is no router_id
+		id = max(1, id+1) // 255 wraps to 0, which isn't a valid router_id
 	}
 	return 0, false
 }

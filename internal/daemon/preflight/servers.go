@@ -11,7 +11,8 @@ var databases = []string{
 	"postgres", "pgbouncer", "mysqld", "mariadbd", "redis-server", "valkey-server", "mongod", "vault",
 }
 
-// IsDatabase reports whether a VIP in front of a server has to follow a leader.
+// IsDatabase reports whether a server is a well-known database or connection pooler, in which case a VIP in front of it
+// has to follow the leader.
 func IsDatabase(s facts.Server) bool { return slices.Contains(databases, s.Program) }
 
 // IsProxy reports whether a server is a well-known proxy or web server, which can serve clients on either node.

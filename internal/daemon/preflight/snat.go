@@ -13,8 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
-// LacksSNAT returns an error if a service has source NAT, and the function try shows that the kernel refuses its rules.
-// Without the privilege to try them, it returns a warning instead.
+// LacksSNAT returns an error if a service uses source NAT and the kernel rejects the rules for it. try tests the rules,
+// as snat.Try does. Without the privileges for that test, LacksSNAT returns a warning instead.
 func LacksSNAT(cfg *config.Config, try func([]snat.Rule) error) (errs, warnings config.Diagnostics) {
 	i := slices.IndexFunc(cfg.Services, config.Service.SNAT)
 	if i < 0 {
@@ -39,7 +39,8 @@ func LacksSNAT(cfg *config.Config, try func([]snat.Rule) error) (errs, warnings 
 	return config.Diagnostics{found}, nil
 }
 
-// trySNAT tries rules for source NAT on this kernel. If ip_vs is loaded, it must support connection tracking too.
+// trySNAT returns an error if this kernel rejects the source NAT rules, or if ip_vs is loaded but was built without
+// connection tracking. The rules never take effect.
 func trySNAT(rules []snat.Rule) error {
 	_, err := netif.ReadSysctl(netif.IPVSReuseMode)
 	ipvsLoaded := err == nil
