@@ -52,7 +52,7 @@ const (
 // OverrideRecord is an override together with what it applies to, in the form that nodes save and send to each other.
 type OverrideRecord struct {
 	Service string `json:"service"`
-	Real    string `json:"real"` // the real server's name in the configuration; for a maintenance, the node name
+	Real    string `json:"real"` // the real server's name in the config; for a maintenance, the node name
 	Override
 	// Stamp is higher than the stamp of every record that was known when this one was made. Earlier versions did
 	// not set it.
@@ -93,7 +93,7 @@ func (o OverrideRecord) Waits() bool { return o.What == OverrideMaintenance && o
 // Order sets or revokes an override.
 type Order struct {
 	Service string `json:"service"` // the name of the service
-	// Real is the address of the real server, with a port if the configuration has one.
+	// Real is the address of the real server, with a port if the config has one.
 	Real string `json:"real"`
 	// Action is "drain", "undrain", "disable", "enable", "weight" or "configured". The action "configured" revokes a
 	// weight override.
@@ -112,7 +112,7 @@ type Order struct {
 // Server is the state of one real server in the kernel, over all listeners of its service.
 type Server struct {
 	Service   string     `json:"service"`   // the name of the service
-	Real      string     `json:"real"`      // the real server, as in the configuration
+	Real      string     `json:"real"`      // the real server, as in the config
 	Overrides []Override `json:"overrides"` // the overrides in effect
 	// Changed is whether the request changed anything. It is set only in the response to a request.
 	Changed bool `json:"changed"`
@@ -130,7 +130,7 @@ type Server struct {
 	// Persistent counts the clients that persistence sends to this server even at weight 0. It is set only with
 	// expire_quiescent_template = false. In the result of a drain, it counts those that had to move.
 	Persistent uint32 `json:"persistent_clients,omitempty"`
-	// Master is true if this node holds the address of the service. Otherwise the connections do not pass through this
+	// Master is true if this node holds the service's VIP. Otherwise the connections do not pass through this
 	// node.
 	Master bool      `json:"master"`
 	At     time.Time `json:"at"` // when the kernel was read

@@ -20,7 +20,7 @@ import (
 type Backend interface {
 	// Status returns the current state, read from the kernel and the other processes.
 	Status(ctx context.Context) (Status, error)
-	// Reload reads the configuration again and applies what changed. If the file is refused, the reasons are reported
+	// Reload reads the config again and applies what changed. If the config is refused, the reasons are reported
 	// in the result, not as an error.
 	Reload(ctx context.Context) (ReloadResult, error)
 	// Events returns the selected events.
@@ -45,7 +45,7 @@ type Backend interface {
 	// Checks returns the checks of a real server and their recent results. The server is given as an address, with or
 	// without a port.
 	Checks(ctx context.Context, real string) (ChecksReport, error)
-	// Order overrides the configuration of a real server. It returns the state of the server once the kernel
+	// Order overrides a real server's settings. It returns the state of the server once the kernel
 	// has the change.
 	Order(ctx context.Context, order Order) (Server, error)
 	// Zero resets the counters of one service or of all.

@@ -59,7 +59,7 @@ type Status struct {
 	// UpgradeProblem is the reason why the last upgrade was undone, if it was.
 	UpgradeProblem string `json:"upgrade_problem,omitempty"`
 
-	Config    ConfigStatus    `json:"config"`    // the running configuration
+	Config    ConfigStatus    `json:"config"`    // the running config
 	Processes []ProcessStatus `json:"processes"` // the processes of haldir
 	Routers   []RouterStatus  `json:"routers"`   // the virtual routers, one for each address family
 	// Interfaces are the interfaces of the virtual routers.
@@ -99,26 +99,26 @@ type Failure struct {
 	Text string    `json:"text"` // which node took over and why, as far as this node knows
 }
 
-// ConfigStatus is the running configuration.
+// ConfigStatus is the running config.
 type ConfigStatus struct {
-	Path   string    `json:"path"`   // the file or directory that the configuration was read from
+	Path   string    `json:"path"`   // the file or directory that the config was read from
 	Digest string    `json:"digest"` // SHA-256 of its canonical form, equal on both nodes
 	Loaded time.Time `json:"loaded"` // when it was read
 	// LastReload is the result of the last reload, if there was one.
 	LastReload *ReloadResult `json:"last_reload,omitempty"`
 	// Until is when the last change will be undone unless an operator confirms it. It is absent otherwise.
 	Until *time.Time `json:"until,omitempty"`
-	// RolledBack is when a previous configuration replaced the one in the file. It is absent while the configuration in
-	// the file is running.
+	// RolledBack is when a previous config replaced the one on disk. It is absent while the config on disk is
+	// running.
 	RolledBack *time.Time `json:"rolled_back,omitempty"`
 }
 
 // ReloadResult is the result of one reload.
 type ReloadResult struct {
 	At time.Time `json:"at"` // when the reload ended
-	// Applied is false if the file was refused and nothing was changed.
+	// Applied is false if the config was refused and nothing was changed.
 	Applied bool `json:"applied"`
-	// Errors are the errors in the file.
+	// Errors are the errors in the config.
 	Errors []string `json:"errors,omitempty"`
 	// Changes describes what changed, or for a dry run, what would change.
 	Changes []string `json:"changes,omitempty"`
@@ -126,12 +126,12 @@ type ReloadResult struct {
 	Losses []string `json:"losses,omitempty"`
 	// Until is when the change will be undone unless an operator confirms it. It is absent otherwise.
 	Until *time.Time `json:"until,omitempty"`
-	// RolledBack is when a previous configuration replaced the one in the file. It is absent while the configuration in
-	// the file is running.
+	// RolledBack is when a previous config replaced the one on disk. It is absent while the config on disk is
+	// running.
 	RolledBack *time.Time `json:"rolled_back,omitempty"`
-	// Problem is what went wrong even though the configuration was applied.
+	// Problem is what went wrong even though the config was applied.
 	Problem string `json:"problem,omitempty"`
-	// First names the nodes that must apply this change before this one. Otherwise some addresses are held by no
+	// First names the nodes that must apply this change before this one. Otherwise some VIPs are held by no
 	// node in the meantime.
 	First []string `json:"first,omitempty"`
 	// Nodes lists the result for each node if the whole pair is reloaded, in the order in which the nodes apply the
@@ -171,7 +171,7 @@ func (s Status) Process(role supervisor.Role) ProcessStatus {
 	return p
 }
 
-// RouterStatus is one virtual router and its addresses.
+// RouterStatus is one virtual router and its VIPs.
 type RouterStatus struct {
 	Name      string          `json:"name"`      // the name, followed by /ipv6 for the second address family
 	Interface string          `json:"interface"` // the interface of its adverts
@@ -216,7 +216,7 @@ type RouterStatus struct {
 	Dropped   map[string]uint64 `json:"packets_dropped,omitempty"` // the number of dropped packets, by reason
 	Lateness  Milliseconds      `json:"latest_lateness_ms"`        // how late the last timer was handled
 	MaxLate   Milliseconds      `json:"max_lateness_ms"`           // the greatest delay in handling a timer
-	Addresses []AddressStatus   `json:"addresses"`                 // the virtual addresses
+	Addresses []AddressStatus   `json:"addresses"`                 // the VIPs
 	// Moved is the state of the addresses that a cloud moves. It is absent if the router has none.
 	Moved *MovedStatus `json:"moved,omitempty"`
 	Units []UnitStatus `json:"units,omitempty"` // the systemd units that run only on the master
@@ -267,34 +267,34 @@ type PeerStatus struct {
 	Ahead Milliseconds `json:"ahead_ms,omitempty"`
 }
 
-// AddressStatus is one virtual address of a router.
+// AddressStatus is one of a router's VIPs.
 type AddressStatus struct {
 	Address   string `json:"address"`   // with prefix length
-	Interface string `json:"interface"` // the interface that has the address on the master
-	// Present is whether the kernel has the address. It is absent if unknown.
+	Interface string `json:"interface"` // the interface that has the VIP on the master
+	// Present is whether the kernel has the VIP. It is absent if unknown.
 	Present *bool `json:"present,omitempty"`
-	// Ours is false if another program added the address.
+	// Ours is false if another program added the VIP.
 	Ours bool `json:"ours"`
-	// Extra is set for an address that moves with the virtual router without being advertised.
+	// Extra is set for a VIP that moves with the virtual router without being advertised.
 	Extra bool `json:"extra,omitempty"`
-	// PutBack is how often haldir restored the address within the last minute, after another program had removed
+	// PutBack is how often haldir restored the VIP within the last minute, after another program had removed
 	// it.
 	PutBack int `json:"put_back,omitempty"`
 	// Announced is when the last gratuitous ARP packet was sent. Zero means never.
 	Announced time.Time `json:"announced,omitzero"`
-	// Announcements counts the frames that have announced the address since this node began to hold it.
+	// Announcements counts the frames that have announced the VIP since this node began to hold it.
 	Announcements uint64 `json:"announcements"`
-	// ClaimedBy is the MAC address of the last other host that claimed the address by ARP, if any did since
+	// ClaimedBy is the MAC address of the last other host that claimed the VIP by ARP, if any did since
 	// the director process started.
 	ClaimedBy string        `json:"claimed_by,omitempty"`
 	Claimed   *Milliseconds `json:"claimed_ms_ago,omitempty"` // time since the last claim by another host
-	Error     string        `json:"error,omitempty"`          // the reason if the address could not be added or announced
+	Error     string        `json:"error,omitempty"`          // the reason if the VIP could not be added or announced
 }
 
 // ServiceStatus is one configured listener of a service, and its state in the kernel.
 type ServiceStatus struct {
 	Name      string          `json:"name"`      // the name of the service
-	Router    string          `json:"router"`    // the virtual router or the [[anycast]] block of its address
+	Router    string          `json:"router"`    // the virtual router or the [[anycast]] block of its VIP
 	Listen    string          `json:"listen"`    // the address and port, or the firewall mark
 	Protocol  string          `json:"protocol"`  // tcp, udp or sctp
 	Forward   forwarding.Mode `json:"forward"`   // dr, tun, nat or snat
@@ -333,7 +333,7 @@ func (t *TrafficStatus) Fails() bool { return t != nil && t.Failed > 0 }
 // PoolStatus is the state of the pool of a service.
 type PoolStatus struct {
 	// State is "ok", "below quorum", "sorry" (below quorum, and the sorry server serves), "panic" (so few servers are
-	// up that failing ones stay in the pool), "unreached" (no server answers at the virtual address), or "undecided"
+	// up that failing ones stay in the pool), "unreached" (no server answers at the VIP), or "undecided"
 	// (too few servers have been checked yet).
 	State  PoolState `json:"state"`
 	Quorum uint32    `json:"quorum"` // the total weight that must be up
@@ -354,7 +354,7 @@ type LeavingStatus struct {
 	Address  netip.AddrPort `json:"address"`              // address and port of the server
 	Active   uint32         `json:"active_connections"`   // active connections
 	Inactive uint32         `json:"inactive_connections"` // inactive connections
-	Since    time.Time      `json:"since"`                // when it was removed from the configuration
+	Since    time.Time      `json:"since"`                // when it was removed from the config
 	// Until is when its remaining connections are cut.
 	Until time.Time `json:"until"`
 }
@@ -452,7 +452,7 @@ type StrangerStatus struct {
 type SplitBrain struct {
 	Since time.Time `json:"since"` // when the second master was noticed
 	// With identifies the second master: the source address of its adverts, or the MAC address that answers ARP
-	// requests for a virtual address.
+	// requests for a VIP.
 	With string `json:"with"`
 	// Evidence is what revealed the second master: "adverts", "arp" or "beacons".
 	Evidence string `json:"evidence"`

@@ -24,10 +24,10 @@ const (
 	KindStop       Kind = "stop"        // the node was stopped
 	KindTransition Kind = "transition"  // a virtual router changed its state
 	KindTakeover   Kind = "takeover"    // a failure moved a virtual router to or from this node
-	KindAnycast    Kind = "anycast"     // this node offered or withdrew the addresses of an [[anycast]] block
+	KindAnycast    Kind = "anycast"     // this node offered or withdrew the VIPs of an [[anycast]] block
 	KindLinger     Kind = "linger"      // connections began or ceased to finish on the old master, or were reset after that
 	KindHealth     Kind = "health"      // a real server changed its health
-	KindReload     Kind = "reload"      // a configuration was applied, refused or confirmed
+	KindReload     Kind = "reload"      // a config was applied, refused or confirmed
 	KindProcess    Kind = "process"     // a process died and was restarted
 	KindSplitBrain Kind = "split-brain" // a second master appeared or disappeared
 	KindAddress    Kind = "address"     // an address was removed by another program, moved by a cloud, or lost with its sockets
