@@ -37,9 +37,9 @@
 // makes it [Up]. It goes [Down] after [Target.Fall] failures in a row, and comes back after [Target.Rise] passes in a
 // row. [Target.Damping] makes a flapping server wait longer.
 //
-// There are two exceptions. A result that's the server's own decision, such as an agent's answer, takes effect
-// immediately. And if a problem on this host prevents the check, such as running out of ports, the outcome is
-// [Inconclusive] and the status stays as it is.
+// Some results bypass this counting. One that's the server's own decision ([Result.Decided]), such as an agent saying
+// "up" or "down", takes effect immediately. And if a problem on this host prevents the check, such as running out of
+// ports, the outcome is [Inconclusive] and the status stays as it is. [Moot] doesn't change it either.
 //
 // # Inside a Runner
 //

@@ -35,6 +35,7 @@
 //
 // The package removes or restores only what it has tagged or recorded. It tags its addresses in the kernel, keeps
 // its rules in its own nftables tables, and saves the previous sysctls and tunnel settings in [Runner.StateDir]
-// before changing them. Remove keeps anything that another program has created or changed since, and logs that. If
-// another program has already added a VIP, the first Apply changes nothing and returns a [ForeignAddressError].
+// before changing them. Remove keeps anything that another program has created or changed since, and logs that or
+// returns an error. If another program has already added a VIP to a host that isn't set up yet, Apply changes nothing
+// and returns a [ForeignAddressError].
 package realserver
