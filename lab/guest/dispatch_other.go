@@ -2,5 +2,5 @@
 
 package guest
 
-// Dispatch returns false, because VMs run only Linux.
+// Dispatch returns false, because the test VM runs only Linux.
 func Dispatch() (status int, ok bool) { return 0, false }

@@ -101,8 +101,9 @@ const requiredIfStrict = "relay,guest,keepalived,frr,bird,firewall,nginx,haproxy
 	"postfix,mariadbd,postgres,pgbouncer,prometheus,chromium,curl,patroni,conntrackd,man,jq,tcpdump,arping,cpio," +
 	"dig,openvpn,openssl,ping"
 
-// requiredHere returns the environment variable that lists what this machine provides, so that tests on its kernel
-// can't skip for lack of it. The value changes when a tool is installed, which stops Go from replaying a cached skip.
+// requiredHere returns the environment variable that lists what tests on this machine's kernel may not skip for
+// lack of: what the machine has, plus requiredIfStrict in a strict run. The value changes when a tool is installed,
+// which stops Go from replaying a cached skip.
 func (r *runner) requiredHere() string {
 	needs, _ := findTools()
 	if r.strict {
