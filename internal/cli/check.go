@@ -33,7 +33,7 @@ type checkCommand struct {
 	probe     bool
 	director  bool   // check the config as a node would
 	as        string // with --as: the part of the configuration that the candidate file will become, else empty
-	candidate string // with --as: the config to check
+	candidate string // with --as: the file to check
 }
 
 func newCheck(out output) *cobra.Command {

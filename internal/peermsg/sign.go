@@ -47,8 +47,8 @@ type Proof uint8
 
 // The proofs.
 const (
-	Unproven Proof = iota // the datagram has no valid signature, or its sender has not heard this node
-	Replayed              // the datagram was received before, or is this node's own
+	Unproven Proof = iota // the datagram has no valid signature, or its sender has not heard this run
+	Replayed              // the datagram was received before, or is this run's own
 	Live                  // a node with the key has just sent the datagram
 )
 
@@ -60,7 +60,7 @@ type Signer struct {
 	heard  map[tag]batch // the latest batch of each other run
 }
 
-// batch describes the latest batch of datagrams from another node.
+// batch describes the latest batch of datagrams from another run.
 type batch struct {
 	number uint64
 	at     time.Time // when its first datagram arrived

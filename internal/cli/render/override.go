@@ -78,7 +78,7 @@ func Missed(all []api.Partnership) string {
 	return strings.Join(reasons, "; ")
 }
 
-// aboutOther returns a clause about another node. It uses the text in done if the order reached that node, and
+// aboutOther returns a clause about another node. It uses the text in done if the change reached that node, and
 // otherwise the text in missed.
 func aboutOther(o api.Partnership, done, missed string) string {
 	if o.Problem == "" {

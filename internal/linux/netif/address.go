@@ -73,7 +73,7 @@ func (r AddressResult) Err() error { return joinFailures(r.Failed) }
 // Addresses adds and removes addresses of this host. Only its method Read is safe for concurrent use.
 type Addresses struct {
 	// Interfaces reports whether this Addresses may add and remove addresses on an interface. Two users on one host,
-	// such as a node and a real server, must not share an interface. Nil means all interfaces.
+	// such as the director process and haldir realserver, must not share an interface. Nil means all interfaces.
 	Interfaces func(name string) bool
 	// Attributes maps desired addresses to their attributes, if they need any. If one of our addresses has different
 	// attributes, Reconcile replaces it.
