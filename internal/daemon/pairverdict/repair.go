@@ -37,7 +37,7 @@ func repairOf(r eligibility.Router, member eligibility.Member, n eligibility.Nod
 		}
 		return startServers(r, member), true
 	}
-	if lacksNothing(member) && drained(r, member) {
+	if lacksNothing(member) && keptOutByOperator(r, member) {
 		return fmt.Sprintf("unless you took %s out of service on purpose, find out why %s there%s",
 			member.Node, phraseOf(member.Ineligible), details), false
 	}
@@ -56,9 +56,9 @@ func trackerOf(r eligibility.Router, name string) config.Tracker {
 	return t
 }
 
-// drained reports whether a node is kept out of the election by a file, number or script tracker. Operators use those
+// keptOutByOperator reports whether a node is kept out of the election by a file, number or script tracker. Operators use those
 // to take a node out of service on purpose.
-func drained(r eligibility.Router, member eligibility.Member) bool {
+func keptOutByOperator(r eligibility.Router, member eligibility.Member) bool {
 	name := member.Ineligible.Subjects.First()
 	kind := trackerOf(r, name).Kind
 	return kind == config.TrackFile || kind == config.TrackNumber || kind == config.TrackScript

@@ -13,11 +13,11 @@ import (
 func TestNonlocalBindIsReadFromTheKernel(t *testing.T) {
 	vips := map[string]netip.Addr{"ipv4": netip.MustParseAddr("192.0.2.100"), "ipv6": netip.MustParseAddr("2001:db8::100")}
 	for enabled := range vips {
-		var host listeners
+		var host localServers
 		var err error
 		testenv.NewNetns(t).Do(t, func() {
 			if err = netif.WriteSysctl("net/"+enabled+"/ip_nonlocal_bind", "1"); err == nil {
-				host, err = readListeners()
+				host, err = readLocalServers()
 			}
 		})
 		testenv.Must(t, err)
@@ -54,7 +54,7 @@ func TestRefusedTrackerIsAboutTheProxyAndNotItsRealServer(t *testing.T) {
 	tracker := config.Tracker{Kind: config.TrackCheck, Address: loopback, Check: &config.Check{Port: 5000}}
 	servers := parseServers("api 192.0.2.1:5000", "haproxy 192.0.2.100:5000")
 	for _, localOnly := range []bool{false, true} {
-		clue, remedy := findServer(tracker, listeners{tcp: servers, localOnly4: localOnly})
+		clue, remedy := findServer(tracker, localServers{tcp: servers, localOnly4: localOnly})
 		setsNonlocal := strings.Contains(remedy, "ip_nonlocal_bind")
 		if !strings.Contains(clue, "haproxy") || strings.Contains(remedy, "*:5000") || setsNonlocal != localOnly {
 			t.Errorf("with localOnly = %v, got %q and %q", localOnly, clue, remedy)

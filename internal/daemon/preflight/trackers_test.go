@@ -43,7 +43,7 @@ func TestFailedTrackersAreExplained(t *testing.T) {
 	container := t.TempDir()
 	testenv.Must(t, os.Mkdir(container+"/1", 0o755))
 	testenv.Must(t, os.WriteFile(container+"/1/comm", []byte("haldir\n"), 0o644))
-	host := listeners{
+	host := localServers{
 		tcp: parseServers("haproxy 192.0.2.100:80", "nginx 0.0.0.0:8080", "nginx [::]:8080", "sshd 0.0.0.0:22"),
 		udp: parseServers("dnsmasq 192.0.2.2:53", "haproxy 0.0.0.0:80", "openvpn 0.0.0.0:1194"),
 	}
@@ -247,7 +247,7 @@ func TestTrackersAreProposedForUsualServers(t *testing.T) {
 			if test.change != nil {
 				test.change(c)
 			}
-			found := proposeTrackers(c, listeners{tcp: test.servers, localOnly4: !test.nonlocal})
+			found := proposeTrackers(c, localServers{tcp: test.servers, localOnly4: !test.nonlocal})
 			if !matches(found, test.want) {
 				t.Errorf("%v, want %q", found, test.want)
 			}

@@ -25,9 +25,9 @@ const (
 	// convergeTime is how long two nodes may disagree before that's reported. Each runs its own checks, and messages
 	// take time to arrive.
 	convergeTime = 5 * time.Second
-	// startTime is how long a node that has just started may take to share overrides. The other nodes try to reach it
+	// overridesTimeout is how long a node that has just started may take to share overrides. The other nodes try to reach it
 	// every five seconds.
-	startTime = 10 * time.Second
+	overridesTimeout = 10 * time.Second
 	// reportTime is how long another node may take to report that it heard one of our announcements.
 	reportTime = 3 * time.Second
 	// maxDifferences is how many differences between two configs are listed as problems.
@@ -177,7 +177,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			isItsAddress := func(a netip.Addr) bool { return AddressText(a) == d.Address }
 			senders := slices.Collect(maps.Values(v.AdvertSenders))
 			advertises := slices.ContainsFunc(senders, isItsAddress)
-			longSilent := d.Age.Duration() > startTime
+			longSilent := d.Age.Duration() > overridesTimeout
 			if d.Sharing != nil && longSilent && advertises {
 				addf("adverts from %s arrive but its status messages don't, "+
 					"so commands such as drain and maintenance can't reach it%s",
@@ -203,7 +203,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			v.configProblems(addf, d)
 		}
 		unshared := d.Sharing != nil && d.Sharing.Problem != "" && d.Sharing.Problem != api.PartnerSilent
-		if unshared && d.Known.Duration() > startTime {
+		if unshared && d.Known.Duration() > overridesTimeout {
 			addf("commands such as drain and reload --pair can't reach %s: %s", d.Node, d.Sharing.Problem)
 		}
 		for _, j := range d.Judgements {
@@ -212,7 +212,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 		for _, o := range d.Orders {
 			overrideProblem(addf, d, o)
 		}
-		for _, address := range v.unheard(d) {
+		for _, address := range v.unheardAnnouncements(d) {
 			addf("%s has not heard the announcements for %s: check whether the network between the nodes filters "+
 				"gratuitous ARP or neighbor advertisements",
 				d.Node, address)
@@ -308,10 +308,10 @@ func namesake(directors []api.DirectorStatus, d api.DirectorStatus) string {
 	return other.Address
 }
 
-// unheard lists the VIPs that this node has announced as master, by gratuitous ARP or neighbor advertisement, without d
+// unheardAnnouncements lists the VIPs that this node has announced as master, by gratuitous ARP or neighbor advertisement, without d
 // hearing the last announcement. It only covers VIPs for which d should have heard it, which requires d to be on the
 // same link.
-func (v *View) unheard(d api.DirectorStatus) []netip.Addr {
+func (v *View) unheardAnnouncements(d api.DirectorStatus) []netip.Addr {
 	if d.Partial {
 		return nil // its messages might have no room for all that it has heard
 	}
