@@ -31,7 +31,7 @@ func (t *translator) checkChangeover(r *router, others []Source) {
 		about := fmt.Sprint("priority ", own.priority)
 		withWeights := own.priority + maxIncrease
 		if own.priority >= takeoverPriority || withWeights >= maxWeighted {
-			t.notes.todo(at, about, "is too high for the switch, in which the other node takes over with %d: "+
+			t.notes.todo(at, about, "is too high for a switch without a pause, in which the other node takes over with %d: "+
 				"first lower the priorities in keepalived, so that they stay below that with their weights, "+
 				"and import again", takeoverPriority)
 		}

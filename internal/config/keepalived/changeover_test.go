@@ -62,7 +62,7 @@ func TestReportAsksForActionOnlyIfNeeded(t *testing.T) {
 	// a and b are the files of the two nodes. An empty want means that the report asks for no action.
 	tests := []struct{ name, a, b, want string }{
 		{"no addresses", empty, empty, "a:1: V: has no virtual_ipaddress, so this pair cannot switch node by node"},
-		{"the owner", with("priority 255"), with(""), "a:7: priority 255: is too high for the switch"},
+		{"the owner", with("priority 255"), with(""), "a:7: priority 255: is too high for a switch without a pause"},
 		{"priority 250", with(""), with("priority 250"), "b:7: priority 250: is too high"},
 		{"priority 249", with("priority 249"), with(""), ""},
 		{"a weight that reaches the limit", with("priority 200" + raised), with(raised), "priority 200: is too high"},
