@@ -20,7 +20,7 @@ type Offer struct {
 	// Why says why the VIPs are withdrawn, or why their clients aren't being served.
 	Why     string
 	Cause   api.Cause     // the cause that Why describes
-	Failed  bool          // Why describes a failure, rather than something planned such as maintenance
+	Failed  bool          // Why describes a failure, rather than a planned step or a wait
 	Lingers time.Duration // how much longer this node accepts packets for the withdrawn VIPs
 	Remedy  string
 }

@@ -19,9 +19,9 @@ const (
 // when its maintenance ended, or to zero while it's still in maintenance.
 type Maintenances map[string]time.Time
 
-// Record notes a part's current cause, which is empty if the part is OK. It returns when the part's maintenance ended,
-// and whether the part still has a fault although it has had time to recover. It keeps reporting such a fault until
-// Forget is called.
+// Record notes a part's current cause, which is empty if the part is OK. ended is when the part's maintenance ended,
+// and outlasted is true if the part still has a fault although it has had time to recover. Record keeps reporting such
+// a fault until Forget is called.
 func (m Maintenances) Record(part string, cause api.Cause, now time.Time) (ended time.Time, outlasted bool) {
 	ended, known := m[part]
 	switch {

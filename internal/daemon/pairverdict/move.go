@@ -9,8 +9,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
-// moveOr returns the remedy for an outage: to move the VIP if that would help, or else to follow the advice in repair.
-// The move comes first in the text, because repair may end with a shell comment.
+// moveOr returns the remedy for an outage. That's the advice in repair, with moving the VIP as an alternative if that
+// would help. The move comes first in the text, because repair may end with a shell comment.
 func (f facts) moveOr(r eligibility.Router, repair string) string {
 	return phrase.IfSet("%s, or ", f.move(r)) + repair
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// poolCause returns the cause for a service that has too few real servers. It blames the first of the named masters
-// that has this problem.
+// poolCause returns the cause for a service that has too few real servers. It blames the first node in f.Nodes that's
+// one of the named masters and has this problem.
 func (f facts) poolCause(service string, masters []string) Cause {
 	n, _ := slicesx.Find(f.Nodes, func(n eligibility.Node) bool {
 		return slices.Contains(masters, n.Name) && slices.Contains(n.Unserved, service)

@@ -56,8 +56,8 @@ func trackerOf(r eligibility.Router, name string) config.Tracker {
 	return t
 }
 
-// keptOutByOperator reports whether a node is kept out of the election by a file, number or script tracker. Operators use those
-// to take a node out of service on purpose.
+// keptOutByOperator reports whether a node is kept out of the election by a file, number or script tracker. Operators
+// use those to take a node out of service on purpose.
 func keptOutByOperator(r eligibility.Router, member eligibility.Member) bool {
 	name := member.Ineligible.Subjects.First()
 	kind := trackerOf(r, name).Kind

@@ -64,7 +64,7 @@ func Kernel(ctx context.Context, cfg *config.Config) (errs, warnings config.Diag
 // checkIPVS returns an error for each feature that the configured services need and this kernel lacks: IPVS itself, a
 // scheduler's module, or a tunnel type. It returns warnings where it can't tell. module looks up a kernel module, and
 // supports asks IPVS about a tunnel type. checkIPVS never makes the kernel load a module, so it only calls supports if
-// ip_vs is already there.
+// ip_vs is already loaded or built in.
 func checkIPVS(
 	cfg *config.Config,
 	module func(string) (netif.ModuleState, error),

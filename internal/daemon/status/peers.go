@@ -25,8 +25,8 @@ const (
 	// convergeTime is how long two nodes may disagree before that's reported. Each runs its own checks, and messages
 	// take time to arrive.
 	convergeTime = 5 * time.Second
-	// overridesTimeout is how long a node that has just started may take to share overrides. The other nodes try to reach it
-	// every five seconds.
+	// overridesTimeout is how long a node that has just started may take to share overrides. The other nodes try to
+	// reach it every five seconds.
 	overridesTimeout = 10 * time.Second
 	// reportTime is how long another node may take to report that it heard one of our announcements.
 	reportTime = 3 * time.Second
@@ -308,9 +308,9 @@ func namesake(directors []api.DirectorStatus, d api.DirectorStatus) string {
 	return other.Address
 }
 
-// unheardAnnouncements lists the VIPs that this node has announced as master, by gratuitous ARP or neighbor advertisement, without d
-// hearing the last announcement. It only covers VIPs for which d should have heard it, which requires d to be on the
-// same link.
+// unheardAnnouncements lists the VIPs that this node has announced as master, by gratuitous ARP or neighbor
+// advertisement, without d hearing the last announcement. It only covers VIPs for which d should have heard it, which
+// requires d to be on the same link.
 func (v *View) unheardAnnouncements(d api.DirectorStatus) []netip.Addr {
 	if d.Partial {
 		return nil // its messages might have no room for all that it has heard
