@@ -7,12 +7,12 @@ type AnycastStatus struct {
 	Name  string       `json:"name"`  // the name of the block
 	State AnycastState `json:"state"` // starting, offered or withdrawn
 	Since time.Time    `json:"since"` // when the state began
-	// Reason is why the addresses are not offered, or what is down although keep_if_all_down keeps them offered.
+	// Reason is why the VIPs are not offered, or what is down although keep_if_all_down keeps them offered.
 	Reason string `json:"reason,omitempty"`
-	// Lingers is how much longer this node accepts packets for withdrawn addresses. It is absent if it accepts none.
+	// Lingers is how much longer this node accepts packets for withdrawn VIPs. It is absent if it accepts none.
 	Lingers   Milliseconds    `json:"lingers_ms,omitempty"`
 	Addresses []AddressStatus `json:"addresses"` // the routing daemon announces those that are present
-	// Trackers are the conditions that the addresses depend on.
+	// Trackers are the conditions that the VIPs depend on.
 	Trackers []TrackerStatus `json:"trackers,omitempty"`
 	// Notified is absent before the first notification.
 	Notified *NotifyStatus `json:"notified,omitempty"`

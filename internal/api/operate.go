@@ -27,7 +27,7 @@ type FailoverRequest struct {
 // FailoverResult is the result of a handover.
 type FailoverResult struct {
 	// Done is set if every router was handed over: the successor's advert was
-	// heard, and this node no longer has the addresses.
+	// heard, and this node no longer holds the VIPs.
 	Done      bool       `json:"done"`
 	By        Caller     `json:"by"`        // who requested it
 	Handovers []Handover `json:"handovers"` // one for each virtual router
@@ -44,7 +44,7 @@ type Handover struct {
 	Router string `json:"router"` // the name of the virtual router
 	// Node is the name of the successor. It is empty if unknown.
 	Node string `json:"node,omitempty"`
-	// AwaitsFailback is set if this is the preferred node, and the addresses stay on the successor until a failback.
+	// AwaitsFailback is set if this is the preferred node, and the VIPs stay on the successor until a failback.
 	AwaitsFailback bool `json:"awaits_failback,omitempty"`
 	// To is the source address of the successor's adverts, and Priority is the successor's priority.
 	To       string `json:"to,omitempty"`
@@ -66,7 +66,7 @@ type Handover struct {
 type HandedConnections struct {
 	Cut       int    `json:"cut,omitempty"`       // how many cannot continue
 	Uncounted string `json:"uncounted,omitempty"` // why that number is unknown
-	KeptBy    string `json:"kept_by,omitempty"`   // the key that would keep them, if there is one
+	KeptBy    string `json:"kept_by,omitempty"`   // the setting that would keep them, if there is one
 	NoLinger  string `json:"no_linger,omitempty"` // why the configured linger has not begun
 	// Uncopied is why the connection sync had not sent the whole table when the handover began.
 	Uncopied string `json:"uncopied,omitempty"`
@@ -111,9 +111,9 @@ type MaintenanceResult struct {
 	Later string `json:"later,omitempty"`
 	// WasOff is set if there was no maintenance to end.
 	WasOff bool `json:"was_off,omitempty"`
-	// Anycast lists the anycast addresses of the node. In maintenance they are withdrawn, and their linger is over.
+	// Anycast lists the node's anycast VIPs. In maintenance they are withdrawn, and their linger is over.
 	Anycast []netip.Addr `json:"anycast,omitempty"`
-	// NoRouters is set if the node has only anycast addresses, and no virtual router.
+	// NoRouters is set if the node has only anycast VIPs, and no virtual router.
 	NoRouters bool `json:"no_routers,omitempty"`
 }
 
@@ -127,16 +127,16 @@ func MaintenanceCommand(on bool, node string) string {
 
 // ReconfigureRequest is a reload with options.
 type ReconfigureRequest struct {
-	// Previous selects the previous configuration instead of the one in the files.
+	// Previous selects the previous config instead of the one on disk.
 	Previous bool `json:"previous,omitempty"`
 	// DryRun returns what would change without changing anything.
 	DryRun bool `json:"dry_run,omitempty"`
 	// Confirm is the time after which the change is undone unless it is confirmed. Zero means never.
 	Confirm Milliseconds `json:"confirm_ms,omitempty"`
-	// Pair applies this node's configuration files on all nodes with the same pair key.
+	// Pair applies this node's config files on all nodes with the same pair key.
 	Pair bool `json:"pair,omitempty"`
-	// Change contains files that replace this node's configuration files. Only another node with the same pair key
-	// can apply a change. Other clients can send one only for a dry run.
+	// Change contains files that replace this node's config files. Only another node with the same pair key can apply a
+	// change. Other clients can send one only for a dry run.
 	Change *Change `json:"change,omitempty"`
 }
 
@@ -152,7 +152,7 @@ type ConfirmResult struct {
 	Until time.Time `json:"until"`
 	// Others are the other nodes that were asked to keep the same change.
 	Others []Partnership `json:"others,omitempty"`
-	// Follows names the node whose configuration this node now applies. It is set only if this node was not running the
+	// Follows names the node whose config this node now applies. It is set only if this node was not running the
 	// confirmed change.
 	Follows string `json:"follows,omitempty"`
 	// Unstored lists the nodes that run the change but could not store it. They try again.
@@ -162,7 +162,7 @@ type ConfirmResult struct {
 // Unstored is a node that could not store a confirmed change.
 type Unstored struct {
 	Node string `json:"node"` // the name of the node
-	// Problem explains which configuration the node would return to after a restart, and why.
+	// Problem explains which config the node would return to after a restart, and why.
 	Problem string `json:"problem"`
 }
 
@@ -171,7 +171,7 @@ func (c *Client) Reconfigure(ctx context.Context, request ReconfigureRequest) (R
 	return call[ReloadResult](ctx, c, HandoverBound, http.MethodPost, "reconfigure", request)
 }
 
-// Confirm keeps the last change of the configuration.
+// Confirm keeps the last config change.
 func (c *Client) Confirm(ctx context.Context) (ConfirmResult, error) {
 	return post[ConfirmResult](ctx, c, "confirm", nil)
 }
