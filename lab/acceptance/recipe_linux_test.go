@@ -28,10 +28,13 @@ type recipe struct {
 func (r row) read(tb testing.TB) recipe {
 	tb.Helper()
 	var text string
-	if r.file == nil {
-		text = tomlBlock(tb, r.blocks(tb), "[[vrrp]]")
-	} else {
+	switch {
+	case r.file != nil:
 		text = r.file(tb)
+	case r.page == production || r.page == productionLVS:
+		text = testenv.GuideConfig(tb, r.page, r.variant)
+	default:
+		text = tomlBlock(tb, r.blocks(tb), "[[vrrp]]")
 	}
 	if r.dualStack && !r.layout.generated() {
 		text = testenv.WithKeys(tb, text, tomlBlock(tb, r.blocks(tb), "2001:db8::"))
@@ -45,8 +48,9 @@ func (r row) read(tb testing.TB) recipe {
 	}
 	parsed, err := load.Texts([]config.Text{{Name: testsite.ConfigPath, Text: text}}, load.Options{Node: "client"})
 	testenv.Must(tb, err)
-	makesKey := func(b testenv.Block) bool { return strings.Contains(b.Text, "haldir pair key >") }
-	keyed := slices.ContainsFunc(r.blocks(tb), makesKey)
+	// haldir init makes a pair key. The quick start does without it here, to cover a proxy pair that has none.
+	runsInit := func(b testenv.Block) bool { return b.InitCommand() != "" }
+	keyed := r.name != "quick-start" && slices.ContainsFunc(r.blocks(tb), runsInit)
 	return recipe{row: r, text: text, config: parsed, keyed: keyed, slowed: text != printed}
 }
 

@@ -2,7 +2,6 @@ package acceptance
 
 import (
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,7 +15,7 @@ type row struct {
 	page string
 	// variant selects the blocks of a page that has several recipes.
 	variant string
-	// file returns the configuration. If it is nil, that is the first one of the page.
+	// file returns the configuration. If it's nil, that's the production guide's, or else the page's first one.
 	file     func(testing.TB) string
 	firewall *firewall // nil if the hosts have none
 	// dualStack adds the section of the page about IPv6.
@@ -55,7 +54,7 @@ func (r row) blocks(tb testing.TB) []testenv.Block {
 		otherVariant := r.variant != "" && !b.IsFor(r.variant)
 		return otherVariant || (b.IsForIPv6() && !r.dualStack)
 	}
-	return slices.DeleteFunc(testenv.Steps(tb, r.page), forOthers)
+	return slices.DeleteFunc(testenv.Blocks(tb, r.page), forOthers)
 }
 
 // tomlBlock returns the first block of TOML that contains a text.
@@ -70,12 +69,9 @@ func tomlBlock(tb testing.TB, blocks []testenv.Block, containing string) string 
 	return ""
 }
 
-// balancingFile replaces the lines about the proxy in the quick start with the service.
+// balancingFile returns what the README's command for LVS writes.
 func balancingFile(tb testing.TB) string {
-	aboutTheProxy := regexp.MustCompile(`(?m)^(track|keep_if_all_down)\b.*\n`)
-	readme := testenv.Blocks(tb, "README.md")
-	quickStart := tomlBlock(tb, readme, "[[vrrp]]")
-	return aboutTheProxy.ReplaceAllString(quickStart, "") + tomlBlock(tb, readme, "[[service]]")
+	return testenv.InitConfig(tb, strings.TrimSpace(testenv.Commands(tb, "README.md", "--real")))
 }
 
 // importedFile translates a keepalived.conf with the program under test.

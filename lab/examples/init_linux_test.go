@@ -1,8 +1,11 @@
 package examples
 
 import (
+	"fmt"
 	"net"
+	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -10,32 +13,75 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
-var (
-	printedStep    = regexp.MustCompile(`(?m)^\d+\. (.*)\n((?:  +.*\n)+)`)
-	scpDestination = regexp.MustCompile(`^scp (?:-p )?(.*) (\S+):\S+$`)
-)
+// initStep is a step that haldir init prints.
+type initStep struct {
+	what     string
+	commands []string
+}
 
-// followInit runs haldir init on web1, and then each step that it prints. It finds the real servers by their address.
-func (s *site) followInit(arguments string, realServers ...string) {
-	web1 := s.hosts["web1"]
-	out := web1.run("haldir init " + arguments)
-	s.Log(out)
+// runInit runs a haldir init command as the account admin would with sudo, and returns its output.
+func (h host) runInit(command string) string {
+	h.site.Helper()
+	out := h.run("export SUDO_USER=admin; " + command)
+	h.site.Logf("%s# %s\n%s", h.name, command, out)
+	return out
+}
+
+// initSteps returns the numbered steps in the output of haldir init.
+func (s *site) initSteps(out string) (steps []initStep) {
+	numbered := regexp.MustCompile(`(?m)^\d+\. (.*)\n((?:  +.*\n)+)`)
+	for _, m := range numbered.FindAllStringSubmatch(out+"\n", -1) {
+		step := initStep{what: m[1]}
+		for command := range strings.Lines(m[2]) {
+			step.commands = append(step.commands, strings.TrimSpace(command))
+		}
+		steps = append(steps, step)
+	}
+	if len(steps) == 0 || !slices.Contains(steps[len(steps)-1].commands, "haldir status") {
+		s.Fatalf("the steps don't end with haldir status:\n%s", out)
+	}
+	return steps
+}
+
+// stepsDueBefore returns the steps of haldir init that a production guide's reader follows before a block. Both guides
+// ask for them at the top of "Start the pair", and have their own firewall rules.
+func (s *site) stepsDueBefore(b testenv.Block) []initStep {
+	if s.printed == "" || !strings.HasSuffix(b.Section, ". Start the pair") {
+		return nil
+	}
+	steps := s.initSteps(s.printed)
+	s.printed = ""
+	return slices.DeleteFunc(steps, func(step initStep) bool { return strings.Contains(step.what, "open the firewall") })
+}
+
+// hostsFor returns the machines on which the reader runs a step.
+func (s *site) hostsFor(step initStep) []host {
+	switch {
+	case strings.HasPrefix(step.what, "On both nodes"):
+		return s.hostsNamed("web1,web2")
+	case strings.HasPrefix(step.what, "On each real server"):
+		return s.hostsNamed(strings.Join(s.realServers, ","))
+	}
+	return s.hostsNamed("web1")
+}
+
+func (s *site) followStep(step initStep) {
+	for _, h := range s.hostsFor(step) {
+		for _, command := range step.commands {
+			h.paste(command)
+		}
+	}
+}
+
+// followInit runs a haldir init command on web1, and then each step that it prints.
+func (s *site) followInit(command string) {
+	s.installSSH()
+	out := s.hosts["web1"].runInit(command)
 	if strings.Contains(out, "fix this") {
 		s.Fatal("haldir init has found a problem")
 	}
-	for _, step := range printedStep.FindAllStringSubmatch(out, -1) {
-		where := []string{"web1"}
-		switch {
-		case strings.HasPrefix(step[1], "On both nodes"):
-			where = []string{"web1", "web2"}
-		case strings.HasPrefix(step[1], "On each real server"):
-			where = realServers
-		}
-		for _, name := range where {
-			for command := range strings.Lines(step[2]) {
-				s.hosts[name].paste(strings.TrimSpace(command))
-			}
-		}
+	for _, step := range s.initSteps(out) {
+		s.followStep(step)
 	}
 	for _, name := range []string{"web1", "web2"} {
 		s.hosts[name].repeatUntil("haldir check --director", "no warning or advice", func(out string, err error) bool {
@@ -44,14 +90,8 @@ func (s *site) followInit(arguments string, realServers ...string) {
 	}
 }
 
-// paste runs a printed command. It stands in for scp, and waits for the status.
+// paste runs a printed command, and waits for the status.
 func (h host) paste(command string) {
-	if copied := scpDestination.FindStringSubmatch(command); copied != nil {
-		for path := range strings.FieldsSeq(copied[1]) {
-			h.site.hosts[copied[2]].Write(path, h.run("cat "+path), 0o600)
-		}
-		return
-	}
 	if command == "haldir status" {
 		h.await(command, "OK: web1")
 		return
@@ -119,7 +159,7 @@ func TestInitMakesAProxyPair(t *testing.T) {
 				enable(h)
 			}
 			web1 := s.hosts["web1"]
-			s.followInit("192.0.2.100 web2")
+			s.followInit("haldir init 192.0.2.100 web2")
 			s.handOverAndCrash(echoClient{s.host("client").plug("eth0", "lan", "192.0.2.7/24")}, func(net.Conn) {})
 
 			web1.run("systemctl stop haproxy")
@@ -131,8 +171,23 @@ func TestInitMakesAProxyPair(t *testing.T) {
 func TestInitMakesADRPair(t *testing.T) {
 	s, client := newInitSite(t)
 	go testenv.ServeEcho(s.realServer("lan", "192.0.2.11").Listen(":80"))
-	s.followInit("192.0.2.100 web2 --port 80 --real 192.0.2.11", "192.0.2.11")
+	s.followInit("haldir init 192.0.2.100 web2 --port 80 --real 192.0.2.11")
 	s.expectLVSConnectionsSurvive(client)
+}
+
+func TestREADMEMakesAnLVSPair(t *testing.T) {
+	s, client := newInitSite(t)
+	for _, address := range []string{"192.0.2.11", "192.0.2.12"} {
+		server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprint(w, address)
+		})}
+		go server.Serve(s.realServer("lan", address).Listen(":80"))
+		t.Cleanup(func() { server.Close() })
+	}
+	s.followInit(testenv.Commands(t, "README.md", "--real"))
+	for _, address := range []string{"192.0.2.11", "192.0.2.12"} {
+		client.await("curl -fsS -m 5 --noproxy '*' http://192.0.2.100/", address)
+	}
 }
 
 func TestInitMakesANATPair(t *testing.T) {
@@ -147,7 +202,7 @@ func TestInitMakesANATPair(t *testing.T) {
 			add rule inet filter input ct state established accept
 			add chain inet filter forward { type filter hook forward priority 0; policy drop; }'`)
 	}
-	s.followInit("192.0.2.100 web2 --port 80 --real 10.1.0.11:8080 --forward nat --gateway 10.1.0.1", "10.1.0.11")
+	s.followInit("haldir init 192.0.2.100 web2 --port 80 --real 10.1.0.11:8080 --forward nat --gateway 10.1.0.1")
 	s.expectLVSConnectionsSurvive(client)
 }
 
@@ -162,7 +217,9 @@ func newInitSite(t *testing.T) (*site, echoClient) {
 
 // realServer adds a machine that commands can name by its address.
 func (s *site) realServer(lan, address string) host {
-	s.hosts[address] = s.server("rs1").plug("eth0", lan, address+"/24")
+	name := fmt.Sprint("rs", len(s.realServers)+1)
+	s.realServers = append(s.realServers, name)
+	s.hosts[address] = s.server(name).plug("eth0", lan, address+"/24")
 	return s.hosts[address]
 }
 

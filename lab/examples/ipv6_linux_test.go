@@ -73,14 +73,11 @@ func TestRecipesForLVSWithIPv6AreValid(t *testing.T) {
 }
 
 // fileWithIPv6 returns the configuration of a page, with the keys of its section about IPv6.
-func fileWithIPv6(t *testing.T, page, variant string) (file string) {
+func fileWithIPv6(t *testing.T, page, variant string) string {
+	file := testenv.GuideConfig(t, page, variant)
 	for _, b := range testenv.Blocks(t, page) {
-		switch {
-		case b.Language != "toml" || !b.IsFor(variant):
-		case b.IsForIPv6():
+		if b.Language == "toml" && b.IsFor(variant) && b.IsForIPv6() {
 			file = testenv.WithKeys(t, file, b.Text)
-		case fileHeading.MatchString(b.Text):
-			file = b.Text
 		}
 	}
 	return file

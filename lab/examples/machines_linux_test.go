@@ -66,10 +66,17 @@ LogLevel error
 KexAlgorithms curve25519-sha256
 `
 	sharedConnections = `ControlMaster auto
-ControlPath /run/ssh-%h
+ControlPath /run/ssh-%r@%h
 ControlPersist yes
 ConnectTimeout 20
 ServerAliveInterval 15
+`
+	// addAdmin adds the guides' account. Without PAM, sshd refuses an account whose password is locked with "!".
+	addAdmin = `useradd --create-home --shell /bin/bash --password '*' admin
+install -d -o admin -m 700 /home/admin/.ssh
+install -o admin -m 600 /root/.ssh/authorized_keys /home/admin/.ssh/
+echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin
+chmod 440 /etc/sudoers.d/admin
 `
 	webServer = `include /etc/nginx/modules-enabled/*.conf;
 pid /run/nginx.pid;
@@ -91,11 +98,12 @@ stream {
 `
 )
 
-// newProduction boots the machines. Each has the package in the home of root, and a firewall that accepts SSH. The real
-// servers run nginx, whose ports are open too.
+// newProduction boots the machines. Each has the package in the home of root, the account admin, and a firewall that
+// accepts SSH. The real servers run nginx, whose ports are open too.
 func newProduction(t *testing.T, variant string, system system) *production {
 	p := &production{site: newSite(t), system: system}
 	p.variant = variant
+	p.realServers = []string{"rs1", "rs2"}
 	p.Patience = 6 * time.Minute
 	p.addMachines()
 	p.monitor.serveChat()
@@ -112,6 +120,7 @@ func newProduction(t *testing.T, variant string, system system) *production {
 	}
 	p.copyPackage("new", "web1,web2,rs1,rs2")
 	p.web1, p.web2 = p.hosts["web1"], p.hosts["web2"]
+	p.onEach("web1,web2,rs1,rs2", addAdmin)
 	p.onEach("rs1,rs2", system.openWebPorts)
 	p.onEach("web1,web2,rs1,rs2", system.enableFirewall+"; test ! -e /sys/module/ip_vs")
 	p.onEach("rs1,rs2", "echo "+quoted(webServer)+" >/etc/nginx/nginx.conf\n"+
@@ -195,40 +204,66 @@ func (p *production) copyPackage(version, machines string) string {
 	return name
 }
 
-// follow does everything the page says, including the steps it borrows from the proxy guide, and adds routine
-// administration. Long-lived connections must survive the reboots.
+// follow does everything the page says, including the steps that haldir init prints and the optional ones in the proxy
+// guide, and adds routine administration. Long-lived connections must survive the reboots.
 func (p *production) follow(page string) {
-	p.onEach("web1,web2,rs1,rs2", testenv.Commands(p, "docs/production.md", "apt install"))
-	p.onEach("web1,web2", testenv.Commands(p, "docs/production.md", "cp -rs"))
+	p.onEach("web1,web2,rs1,rs2", testenv.Commands(p, "docs/production-lvs.md", "apt install"))
+	p.onEach("web1,web2", testenv.Commands(p, "docs/production-lvs.md", "cp -rs"))
 	rules := []string{
-		testenv.Commands(p, "docs/production.md", "--add-protocol=vrrp"),
+		testenv.Commands(p, "docs/production-lvs.md", "--add-protocol=vrrp"),
 		testenv.Commands(p, "docs/production-lvs.md", "--add-port=8848/udp"),
 		testenv.Commands(p, "docs/production-lvs.md", "--new-policy"),
-		testenv.Commands(p, "docs/production.md", "proto vrrp"),
+		testenv.Commands(p, "docs/production-lvs.md", "proto vrrp"),
 		testenv.Commands(p, "docs/production-lvs.md", "192.0.2.2 to any port 8848"),
 		testenv.Commands(p, "docs/production-lvs.md", "ufw route"),
 	}
-	client := testenv.Commands(p, "docs/production.md", "while sleep")
-	for _, b := range testenv.Steps(p, page) {
-		b.Text = withOrWithoutClients(withSingleAddress(slowed(b.Text)))
+	client := testenv.Commands(p, "docs/production-lvs.md", "while sleep")
+	own := testenv.Blocks(p, page)
+	optional := slices.DeleteFunc(testenv.Steps(p, page), func(b testenv.Block) bool { return slices.Contains(own, b) })
+	for _, b := range own {
+		if steps := p.stepsDueBefore(b); len(steps) > 0 {
+			p.startPair(steps)
+		}
 		switch {
 		case !b.IsFor(p.variant), b.IsForIPv6():
 		case slices.Contains(rules, b.Text) && strings.HasPrefix(b.Text, p.system.firewall):
 			p.onEach("web1,web2", b.Text)
-		case strings.Contains(b.Text, "haldir check --director"):
-			p.expectOnlyAdviceToStart()
-			p.followBlock(b)
 		case b.Text == client:
 			p.client = p.monitor.Start("bash -c " + quoted(client))
 		case strings.Contains(b.Text, "web1,web2# haldir doctor"):
 			p.followBlock(b)
 			p.planned("the remedies", p.followAdvice)
+			// The page lists these last, but the alerts and the shorter preempt_delay should be there for what follows.
+			for _, extra := range optional {
+				extra.Text = withOrWithoutClients(extra.Text)
+				p.followBlock(extra)
+			}
 		case strings.Contains(b.Text, "web1# reboot"):
 			p.administer() // the reboots enlarge the table of IPVS, which an emulated machine is slow to read
 			p.planned("the reboots", func() { p.followBlock(b) })
 			p.expectNoWarning()
 		default:
 			p.followBlock(b)
+		}
+	}
+}
+
+// startPair adapts web1's config to the emulation, and follows the steps that haldir init has printed.
+func (p *production) startPair(steps []initStep) {
+	written := p.web1.run("cat "+testsite.ConfigPath) + "\n"
+	p.web1.run("printf %s " + quoted(withSingleAddress(slowed(written))) + " >" + testsite.ConfigPath)
+	for _, step := range steps {
+		for _, command := range step.commands {
+			if command == "haldir check --director" {
+				p.expectOnlyAdviceToStart()
+			}
+			for _, h := range p.hostsFor(step) {
+				if command == "haldir status" {
+					h.paste(command)
+				} else {
+					h.expect(command, nil)
+				}
+			}
 		}
 	}
 }
@@ -244,12 +279,6 @@ func slowed(file string) string {
 // withSingleAddress gives the file for DR a /32, as the import does. The file for NAT keeps its networks.
 func withSingleAddress(file string) string {
 	return strings.Replace(file, `["192.0.2.100/24"]`, `["192.0.2.100/32"]`, 1)
-}
-
-// withOrWithoutClients relaxes the verdicts of the proxy guide, because an LVS master only "serves" once it has seen
-// clients.
-func withOrWithoutClients(block string) string {
-	return strings.ReplaceAll(block, " serves, ", " …, ")
 }
 
 func checkInterval() time.Duration { return 2 * *intervalFlag }
@@ -308,7 +337,7 @@ func (p *production) upgrade() {
 // changes. That can fail while QEMU first translates the program, and the package then advises haldir upgrade.
 func (h host) installUpgrade() string {
 	const retries = 2
-	out := h.run(testenv.Commands(h.site, "docs/production.md", "apt install"))
+	out := h.run(testenv.Commands(h.site, "docs/production-lvs.md", "apt install"))
 	for range retries {
 		if !strings.Contains(out, "the new speaker was not ready within") {
 			break

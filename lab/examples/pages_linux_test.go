@@ -52,7 +52,7 @@ func TestCommandsEncryptAndExtendThePairKey(t *testing.T) {
 	}
 }
 
-// TestREADMEMakesAPair follows the README with HAProxy, except that it starts haldir without systemd.
+// TestREADMEMakesAPair follows the README with HAProxy, including the steps that haldir init prints.
 func TestREADMEMakesAPair(t *testing.T) {
 	t.Parallel()
 	testenv.Long(t)
@@ -61,10 +61,8 @@ func TestREADMEMakesAPair(t *testing.T) {
 	readme := testenv.Page(t, "README.md")
 	tomlBlock := regexp.MustCompile("(?s)```toml\n(.*?)```")
 	config := tomlBlock.FindStringSubmatch(readme)[1]
-	// The three commands check the file, start haldir, and show the status.
 	commands := testenv.Commands(t, "README.md", "systemctl enable --now haldir")
-	check, rest, _ := strings.Cut(commands, "\n")
-	_, status, _ := strings.Cut(rest, "\n")
+	const status = "haldir status"
 	web1 := s.server("web1").plug("eth0", "lan", "192.0.2.1/24")
 	web2 := s.server("web2").plug("eth0", "lan", "192.0.2.2/24")
 	for _, h := range []host{web1, web2} {
@@ -73,14 +71,18 @@ func TestREADMEMakesAPair(t *testing.T) {
 		h.run("systemctl start haproxy")
 	}
 	web1.await("ss -Hltn sport = :80", "LISTEN") // so that haldir init finds the proxy
-	web1.run(testenv.Commands(t, "README.md", "haldir init"))
+	s.installSSH()
+	steps := s.initSteps(web1.runInit(testenv.Commands(t, "README.md", "haldir init")))
 	if written := web1.run("cat " + testsite.ConfigPath); strings.TrimSpace(written) != strings.TrimSpace(config) {
 		t.Fatalf("haldir init wrote\n%s\nbut the README shows\n%s", written, config)
 	}
-	web1.paste("scp -p /etc/haldir/haldir.toml /etc/haldir/pair.key web2:/etc/haldir/")
-	for _, h := range []host{web1, web2} {
-		h.run(check)
-		h.Start("haldir run")
+	printed := ""
+	for _, step := range steps {
+		s.followStep(step)
+		printed += strings.Join(step.commands, "\n") + "\n"
+	}
+	if !strings.HasSuffix(printed, commands) {
+		t.Errorf("the README says that the steps end with\n%s\nbut they are\n%s", commands, printed)
 	}
 	web2.await(status, "OK: web1 serves, web2 can take over.")
 

@@ -1,21 +1,13 @@
 package examples
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
-
-// scp stands in for a copy between machines. Each machine has a folder in /mnt/hosts, with the files that others see.
-const scp = `#!/bin/bash
-for name; do
-	[[ $name == *:* ]] && name=/mnt/hosts/${name/:/}
-	names+=("$name")
-done
-exec cp "${names[@]}"
-`
 
 const productionProxy = `frontend web
 	mode http
@@ -25,31 +17,41 @@ const productionProxy = `frontend web
 	http-request return status 200
 `
 
-// The playbook installs the example, so that must be the file of the page.
-func TestExampleForProductionIsTheFileOfThePage(t *testing.T) {
-	example := testenv.Page(t, "etc/examples/production-pair.toml")
-	_, settings, _ := strings.Cut(example, "\n\n") // without the comment at the top
-	if !strings.Contains(testenv.Page(t, "docs/production.md"), " on web1\n"+settings+"```") {
-		t.Errorf("docs/production.md does not have this file:\n%s", settings)
+// The LVS guide repeats the steps that both guides share, so that its readers needn't switch pages.
+func TestLVSGuideHasTheSharedSteps(t *testing.T) {
+	proxyOnly := []string{"## 7. Restart the proxy", "## IPv6"}
+	optional := []string{"## 5. Set up monitoring and alerts", "## 6. Change the config"}
+	own, withBorrowed := testenv.Blocks(t, "docs/production-lvs.md"), testenv.Steps(t, "docs/production-lvs.md")
+	previous := -1
+	for _, b := range testenv.Blocks(t, "docs/production.md") {
+		borrowed := slices.Contains(withBorrowed, b)
+		if borrowed != slices.Contains(optional, b.Section) {
+			t.Errorf("the LVS guide must borrow exactly the sections %q, but differs for %q", optional, b.Section)
+		}
+		if borrowed || slices.Contains(proxyOnly, b.Section) || b.InitCommand() != "" {
+			continue
+		}
+		i := slices.IndexFunc(own, func(o testenv.Block) bool { return o.Text == withOrWithoutClients(b.Text) })
+		if i <= previous {
+			t.Errorf("the LVS guide lacks this block or has it out of order:\n%s", b.Text)
+		}
+		previous = max(previous, i)
 	}
 }
 
-// Only make test-machines follows the LVS guide, so check here that it borrows every step that isn't about the proxy.
-func TestLVSGuideBorrowsTheSharedSteps(t *testing.T) {
-	proxyOnly := []string{"## 3. Configure the proxy and haldir", "## 7. Restart the proxy", "## IPv6"}
-	steps := testenv.Steps(t, "docs/production-lvs.md")
-	previous := -1
-	for _, b := range testenv.Blocks(t, "docs/production.md") {
-		i := slices.Index(steps, b)
-		switch {
-		case slices.Contains(proxyOnly, b.Section):
-			if i >= 0 {
-				t.Errorf("the LVS guide borrows %q, which is only for proxies", b.Section)
+// withOrWithoutClients relaxes the verdicts of the proxy guide, because an LVS master only "serves" once it has seen
+// clients.
+func withOrWithoutClients(block string) string {
+	return strings.ReplaceAll(block, " serves, ", " …, ")
+}
+
+func TestGuidesNeedNoRootLogin(t *testing.T) {
+	remote := regexp.MustCompile(`\b(ssh|scp) .*`)
+	for _, page := range []string{"README.md", "docs/production.md", "docs/production-lvs.md"} {
+		for _, command := range remote.FindAllString(testenv.Page(t, page), -1) {
+			if !strings.Contains(command, " admin@") {
+				t.Errorf("%s logs in as root: %s", page, command)
 			}
-		case i <= previous:
-			t.Errorf("the LVS guide skips %q or has it out of order", b.Section)
-		default:
-			previous = i
 		}
 	}
 }
@@ -67,20 +69,16 @@ func TestGoingToProduction(t *testing.T) {
 	monitor := s.server("monitor").plug("eth0", "lan", "192.0.2.50/24")
 	monitor.run("printf '192.0.2.2 web1\\n192.0.2.3 web2\\n' >>/etc/hosts")
 
-	hosts := t.TempDir()
-	for _, h := range []host{web1, web2, monitor} {
-		h.Write("/usr/local/sbin/scp", scp, 0o755)
-		h.run("mount -t tmpfs mnt /mnt; mount --mkdir --bind " + hosts + " /mnt/hosts")
-	}
+	s.installSSH()
+	// The overlay adds the package's alert rules to web1, but not to the host that runs the test.
+	web1.Write("/run/share/haldir/monitoring/alerts.yml", testenv.Page(t, "etc/monitoring/alerts.yml"), 0o644)
+	web1.run("mount -t overlay -o lowerdir=/run/share:/usr/share share /usr/share")
 	firewall := testenv.Commands(t, "docs/production.md", "ufw allow")
 	for _, h := range []host{web1, web2} {
-		own := "/mnt/hosts/" + h.name
-		h.run("mkdir -p " + own + "/etc/haldir; mount --bind " + own + "/etc/haldir /etc/haldir")
-		alerts := testenv.Path(t, "etc/monitoring/alerts.yml")
-		h.run("install -D -t " + own + "/usr/share/haldir/monitoring " + alerts)
 		h.Write("/etc/haproxy/haproxy.cfg", productionProxy, 0o644)
 		h.run("systemctl start haproxy; ufw logging off; ufw --force enable")
 		h.run(firewall)
+		h.await("ss -Hltn sport = :443", "LISTEN") // so that haldir init finds the proxy
 		h.reboot = func() { h.run("systemctl restart haldir") }
 		s.hosts[h.name] = h
 	}

@@ -16,6 +16,8 @@ var (
 	fileHeading = regexp.MustCompile(`^# (/\S+) on (.*)`)
 	// editHeading matches the first line of keys for a table, as "# in [[vrrp]] of /etc/haldir/haldir.toml on lvs1".
 	editHeading = regexp.MustCompile(`^# in (\S+) of (/\S+) on (.*)\n`)
+	// appendHeading matches the first line of tables to add, as "# at the end of /etc/haldir/haldir.toml on lvs1".
+	appendHeading = regexp.MustCompile(`^# at the end of (/\S+) on (.*)\n`)
 	// readOnly matches commands that change nothing. Like a reader, the test repeats them until the output is right.
 	readOnly = regexp.MustCompile(`^(curl|promtool query|ip -brief|ip route (get|show)|ss|dig|ping|conntrackd -e|` +
 		`haldir (check|status|arp|connections|doctor|events|trace|realserver (status|verify)))\b`)
@@ -31,10 +33,14 @@ const (
 )
 
 // follow does what a page tells its reader to do: it writes the files and runs the commands, in their order.
+// That includes the steps that haldir init prints.
 // Commands without a prompt, and the section about IPv6, are left to other tests.
 func (s *site) follow(page string) {
 	s.Helper()
 	for _, b := range testenv.Blocks(s, page) {
+		for _, step := range s.stepsDueBefore(b) {
+			s.followStep(step)
+		}
 		if !b.IsForIPv6() {
 			s.followBlock(b)
 		}
@@ -52,6 +58,11 @@ func (s *site) followBlock(b testenv.Block) {
 		heading, table, path, machines := m[0], m[1], m[2], m[3]
 		for _, h := range s.hostsNamed(machines) {
 			h.setKeys(path, table, strings.TrimPrefix(b.Text, heading))
+		}
+	} else if m := appendHeading.FindStringSubmatch(b.Text); m != nil {
+		heading, path, machines := m[0], m[1], m[2]
+		for _, h := range s.hostsNamed(machines) {
+			h.run("printf '\\n%s' " + quoted(strings.TrimPrefix(b.Text, heading)) + " >>" + path)
 		}
 	} else if b.Language == "console" {
 		s.play(b.Text)
@@ -107,9 +118,12 @@ func (s *site) play(block string) {
 		}
 		output := lines[1:nextPrompt]
 		for _, h := range s.hostsNamed(machines) {
-			if command == "reboot" {
+			switch {
+			case command == "reboot":
 				h.reboot()
-			} else {
+			case strings.HasPrefix(command, "haldir init "):
+				s.printed = h.runInit(command)
+			default:
 				h.expect(command, output)
 			}
 		}

@@ -14,8 +14,10 @@ import (
 // site has the machines on which a reader follows a page.
 type site struct {
 	*testsite.Site
-	hosts   map[string]host
-	variant string // of a page that has several, such as "DR"
+	hosts       map[string]host
+	variant     string   // of a page that has several, such as "DR"
+	printed     string   // by a guide's haldir init, until the reader has followed it
+	realServers []string // the names of those that haldir init's steps are for
 }
 
 // host is a machine of a site.

@@ -9,9 +9,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// productionOnly matches what the production guide adds: signed adverts, metrics and a second service for HTTP/3.
-var productionOnly = regexp.MustCompile(`(?m)^hmac .*\n|^\[api\].*\n(.+\n)*|^\[\[service\]\].*\n.*"http3".*\n(.+\n)*`)
-
 func TestConfigsAreThoseOfTheManual(t *testing.T) {
 	// The README shows the config word for word, as it's written on a host that runs HAProxy.
 	arguments := strings.TrimPrefix(testenv.Commands(t, "README.md", "haldir init"), "haldir init ")
@@ -19,24 +16,49 @@ func TestConfigsAreThoseOfTheManual(t *testing.T) {
 	if !strings.Contains(testenv.Page(t, "README.md"), "```toml\n"+quickStart+"```\n") {
 		t.Errorf("the README doesn't show the config that haldir init writes:\n%s", quickStart)
 	}
+}
 
-	const web = "192.0.2.100 web2 --port 80 --port 443 --http /health "
-	tests := []struct{ page, containing, line string }{
-		{"docs/production-lvs.md", `forward = "dr"`, web + "--real 192.0.2.11 --real 192.0.2.12"},
-		{"docs/production-lvs.md", `forward = "nat"`,
-			web + "--real 10.1.0.11 --real 10.1.0.12 --forward nat --gateway 10.1.0.1"},
-	}
-	for _, tt := range tests {
-		printed := ""
-		for _, b := range testenv.Blocks(t, tt.page) {
-			if printed == "" && b.Language == "toml" && strings.Contains(b.Text, tt.containing) {
-				printed = productionOnly.ReplaceAllString(b.Text, "")
+// The acceptance table and other tests read the guides' configs from files, so those must match haldir init.
+func TestStoredConfigsAreCurrent(t *testing.T) {
+	var commands []string
+	for _, page := range []string{"README.md", "docs/production.md", "docs/production-lvs.md"} {
+		for _, b := range testenv.Blocks(t, page) {
+			if command := b.InitCommand(); command != "" {
+				commands = append(commands, command)
 			}
 		}
-		written := choose(t, tt.line, testHost()).Config()
-		if changes := load.Changes(loadText(t, printed, "web1"), loadText(t, written, "web1")); len(changes) > 0 {
-			t.Errorf("haldir init %s differs from %s: %q", tt.line, tt.page, changes)
+	}
+	if len(commands) != 5 {
+		t.Fatalf("found %q, want the quick start, the README's LVS pair and three production pairs", commands)
+	}
+	for _, command := range commands[1:] { // the README shows the first one's config
+		written := choose(t, strings.TrimPrefix(command, "haldir init "), testHost(haproxy, "haproxy 0.0.0.0:443")).Config()
+		if testenv.InitConfig(t, command) != written {
+			t.Errorf("update the file in internal/testutil/testenv/initconfigs:\n# %s\n%s", command, written)
 		}
+	}
+}
+
+func TestProductionConfigsAreValid(t *testing.T) {
+	guides := map[string]string{"": "docs/production.md", "DR": "docs/production-lvs.md", "NAT": "docs/production-lvs.md"}
+	for variant, page := range guides {
+		cfg := loadText(t, testenv.GuideConfig(t, page, variant), "web1")
+		if !cfg.UsesHMAC() || !cfg.API.Listen.IsValid() {
+			t.Errorf("%s %s lacks signed adverts or metrics", page, variant)
+		}
+	}
+}
+
+// The playbook installs the example, so it must match the guide. Its trackers have no names, because it doesn't know
+// the proxy, and it checks port 443 at the default interval.
+func TestProductionExampleMatchesTheGuide(t *testing.T) {
+	guide := strings.NewReplacer(
+		`name = "haproxy-port-80", `, "",
+		`name = "haproxy-port-443", check = { port = 443 }, every = "300ms"`, "check = { port = 443 }",
+	).Replace(testenv.GuideConfig(t, "docs/production.md", ""))
+	example := testenv.Page(t, "etc/examples/production-pair.toml")
+	if changes := load.Changes(loadText(t, guide, "web1"), loadText(t, example, "web1")); len(changes) > 0 {
+		t.Errorf("production-pair.toml differs from docs/production.md: %q", changes)
 	}
 }
 

@@ -106,35 +106,29 @@ func TestDocumentedTrackingAndNotifications(t *testing.T) {
 	}
 }
 
-// TestREADME loads both files of the README: a pair with an address, and the same with a service.
+// TestREADME loads the quick start's config, and the one that the README's command for LVS writes.
 func TestREADME(t *testing.T) {
-	text, err := os.ReadFile("../../../README.md")
-	if err != nil {
-		t.Fatal(err)
+	on := testHost()
+	on.Node = "web1"
+	examples := captures(anyExample, testenv.Page(t, "README.md"))
+	if len(examples) != 1 {
+		t.Fatalf("the README has %d configs, want 1", len(examples))
 	}
-	file := ""
-	for i, example := range captures(anyExample, string(text)) {
-		services := i // each example after the first adds a service
-		file += example + "\n"
-		on := testHost()
-		on.Node = "web1"
-		path := writeTempFile(t, "haldir.toml", file)
-		c := load(t, path, on)
+	balancing := testenv.InitConfig(t, strings.TrimSpace(testenv.Commands(t, "README.md", "--real")))
+	for services, text := range []string{examples[0], balancing} {
+		c := loadText(t, text, on)
 		if len(c.VRRP) != 1 || len(c.Services) != services {
-			t.Errorf("%d virtual routers, %d services, want 1 and %d", len(c.VRRP), len(c.Services), services)
-			continue
+			t.Fatalf("%d virtual routers, %d services, want 1 and %d", len(c.VRRP), len(c.Services), services)
 		}
 		if len(c.Warnings) > 0 {
 			t.Errorf("warnings %q", c.Warnings)
 		}
-		tracker := c.VRRP[0].Track[0]
-		timeToNotice := time.Duration(tracker.Check.Fall) * tracker.Check.Every
-		if !c.KnowsServers(c.VRRP[0]) || timeToNotice > time.Second {
-			t.Errorf("the tracker %v does not notice within a second that the proxy does not answer", tracker)
-		}
 	}
-	if file == "" {
-		t.Error("it has no example")
+	c := loadText(t, examples[0], on)
+	tracker := c.VRRP[0].Track[0]
+	timeToNotice := time.Duration(tracker.Check.Fall) * tracker.Check.Every
+	if !c.KnowsServers(c.VRRP[0]) || timeToNotice > time.Second {
+		t.Errorf("the tracker %v does not notice within a second that the proxy does not answer", tracker)
 	}
 }
 
