@@ -25,9 +25,9 @@ const (
 	// convergeTime is how long two nodes may disagree before that's reported. Each runs its own checks, and messages
 	// take time to arrive.
 	convergeTime = 5 * time.Second
-	// overridesTimeout is how long a node that has just started may take to share overrides. The other nodes try to
+	// startupGrace is how long a node that has just started may take to share overrides. The other nodes try to
 	// reach it every five seconds.
-	overridesTimeout = 10 * time.Second
+	startupGrace = 10 * time.Second
 	// reportTime is how long another node may take to report that it heard one of our announcements.
 	reportTime = 3 * time.Second
 	// maxDifferences is how many differences between two configs are listed as problems.
@@ -177,7 +177,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			isItsAddress := func(a netip.Addr) bool { return AddressText(a) == d.Address }
 			senders := slices.Collect(maps.Values(v.AdvertSenders))
 			advertises := slices.ContainsFunc(senders, isItsAddress)
-			longSilent := d.Age.Duration() > overridesTimeout
+			longSilent := d.Age.Duration() > startupGrace
 			if d.Sharing != nil && longSilent && advertises {
 				addf("adverts from %s arrive but its status messages don't, "+
 					"so commands such as drain and maintenance can't reach it%s",
@@ -203,7 +203,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			v.configProblems(addf, d)
 		}
 		unshared := d.Sharing != nil && d.Sharing.Problem != "" && d.Sharing.Problem != api.PartnerSilent
-		if unshared && d.Known.Duration() > overridesTimeout {
+		if unshared && d.Known.Duration() > startupGrace {
 			addf("commands such as drain and reload --pair can't reach %s: %s", d.Node, d.Sharing.Problem)
 		}
 		for _, j := range d.Judgements {
