@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// minCatchUp leaves time for the master to copy its connection table. It starts 2 s after the returning node has its
-	// first health results, and a planned handover allows 5 s for the same copy.
+	// minCatchUp leaves time for the master to copy its connection table. The copy starts 2 s after the returning node
+	// has its first health results, and a planned handover allows 5 s for the same copy.
 	minCatchUp = 10 * time.Second
 	// maxCatchUp keeps a very slow check from overruling the priorities for hours.
 	maxCatchUp = 5 * time.Minute

@@ -10,8 +10,8 @@
 // # Why a node didn't take over
 //
 // If the master's adverts had stopped and no other backup won, look for something that kept the node out of the
-// election, such as maintenance, a failed tracker or a link that was down. Packages eligibility and hindrance cover
-// those causes.
+// election, such as maintenance, a failed tracker or a VRRP interface that was down. Packages eligibility and
+// hindrance cover those causes.
 //
 // If the master was running, Decision.Reason has the answer. The first line that matches decides:
 //
