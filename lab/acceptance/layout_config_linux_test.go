@@ -92,16 +92,40 @@ func (l layout) vips(address netip.Addr, ifname string) string {
 	return l.tomlList(func(a netip.Addr) string { return strconv.Quote(inNetwork(a).String() + dev) }, address)
 }
 
+// addressLists returns the elements of the settings addresses and also. With vmac, the config only accepts a VIP on
+// another interface in also, and then it may need a spare VIP to advertise.
+func (l layout) addressLists() (advertised, also []string) {
+	vrrpInterface, network := l.vrrpLink()
+	place := func(address netip.Addr, ifname string) {
+		if l.has(viaVMAC) && ifname != vrrpInterface {
+			also = append(also, l.vips(address, ifname))
+		} else {
+			advertised = append(advertised, l.vips(address, ifname))
+		}
+	}
+	place(layoutVIP, "eth0")
+	if l.has(jobNAT) {
+		place(hostIn(innerNetwork, 1), "eth1")
+	}
+	if len(advertised) == 0 {
+		place(hostIn(network, 100), vrrpInterface)
+	}
+	if l.has(withAlso) {
+		also = append(also, l.vips(hostIn(alsoNetwork, 100), "eth2"))
+	}
+	return advertised, also
+}
+
 // vrrpTable follows the production guides, except that it keeps the default interval, which also suits the test VM.
 func (l layout) vrrpTable() string {
 	ifname, network := l.vrrpLink()
-	addresses := l.vips(layoutVIP, "eth0")
-	if l.has(jobNAT) {
-		addresses += ", " + l.vips(hostIn(innerNetwork, 1), "eth1")
-	}
+	advertised, also := l.addressLists()
 	lines := []string{
 		"[[vrrp]]", `name = "web"`, fmt.Sprintf("interface = %q", ifname), "router_id = 100",
-		"addresses = [" + addresses + "]", `linger = "30s"`, `hmac = "enforce"`,
+		"addresses = [" + strings.Join(advertised, ", ") + "]", `linger = "30s"`, `hmac = "enforce"`,
+	}
+	if len(also) > 0 {
+		lines = append(lines, "also = ["+strings.Join(also, ", ")+"]")
 	}
 	add := func(t trait, more ...string) {
 		if l.has(t) {
@@ -113,7 +137,6 @@ func (l layout) vrrpTable() string {
 	add(twoNodes, "priority = { web1 = 150, web2 = 100 }", `preempt_delay = "10s"`)
 	add(threeNodes, "priority = { web1 = 150, web2 = 100, web3 = 50 }", `preempt_delay = "10s"`)
 	add(threeEqual, "priority = { web1 = 100, web2 = 100, web3 = 100 }", "preempt = false")
-	add(withAlso, "also = ["+l.vips(hostIn(alsoNetwork, 100), "eth2")+"]")
 	add(vipOnBare, "routes = ["+l.tomlList(defaultRoute, hostIn(frontNetwork, 1))+"]")
 	add(viaPeers, "peers = ["+l.tomlList(quoted, l.nodeAddresses(network)...)+"]")
 	if !l.has(vipOnVRRP, jobNAT) { // haldir check asks whether an interface without a VIP is a direct cable
@@ -165,7 +188,7 @@ const layoutFirewall = `table inet wall {
 		ct state established,related accept
 		ct state invalid drop
 		meta l4proto vrrp accept
-		tcp dport 80 accept
+		tcp dport { 80, 443 } accept
 		ip saddr { %s } meta l4proto { tcp, udp } th dport { 8848, 9513 } accept
 		ip6 saddr { fe80::/10, %s } meta l4proto { tcp, udp } th dport 9513 accept
 	}
@@ -195,4 +218,12 @@ func (l layout) firewallRules() string {
 		serversOut = "iifname != eth0 tcp sport 80 accept"
 	}
 	return fmt.Sprintf(layoutFirewall, join(nodes), join(slicesx.Map(nodes, twin)), serversOut)
+}
+
+func TestEveryLayoutHasAValidConfig(t *testing.T) {
+	for seed := range uint64(10) {
+		for _, l := range spread(seed) {
+			t.Run(l.String(), func(t *testing.T) { l.row().read(t) })
+		}
+	}
 }

@@ -1,9 +1,11 @@
 package acceptance
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"testing"
 
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/lab/acceptance/internal/judge"
@@ -21,6 +23,8 @@ type caveat struct {
 // work without a warning.
 var caveats = []caveat{
 	{fits: has(threeEqual), objection: "the same priority as", excuses: nothing},
+	{fits: has(viaPeers), objection: "with peers, this may be a routed network", excuses: nothing},
+	{fits: has(vipOnBare), objection: "the routes and rules of this block leave", excuses: nothing},
 }
 
 func has(traits ...trait) func(layout) bool { return func(l layout) bool { return l.has(traits...) } }
@@ -38,10 +42,16 @@ var footnotes = []footnote{
 	{func(layout) bool { return true }, "While the port is closed, the VIP stays where it is and no client connects."},
 	{func(layout) bool { return true }, "Connections last 10 s at most, so none outlasts a linger."},
 	{doubtsClosedPort, "If a proxy's port is closed on the VIP but open on an address in also, the status only warns."},
+	{ignoresClosedPort, "The status ignores a proxy's closed port on a VIP that's in also, so the story doesn't close it."},
 	{has(threeEqual), "Two equal backups may both take the VIP until they hear each other's first advert."},
 }
 
-func doubtsClosedPort(l layout) bool { return l.has(jobProxy) && l.has(withAlso) }
+func doubtsClosedPort(l layout) bool {
+	return l.has(jobProxy) && l.has(withAlso) && !ignoresClosedPort(l)
+}
+
+// ignoresClosedPort reports whether a proxy's VIP has to be in also, where haldir takes it for a gateway address.
+func ignoresClosedPort(l layout) bool { return l.has(jobProxy) && l.has(viaVMAC) && !l.has(vipOnVRRP) }
 
 type layoutOutcome string
 
@@ -113,4 +123,48 @@ func (r layoutResult) versus(old layoutResult, replayed bool) string {
 		return "The last release fails too, but this run didn't get far enough to compare them."
 	}
 	return "Not a regression: the last release fails the same way."
+}
+
+func TestWarningOnlyExcusesItsOwnProblem(t *testing.T) {
+	const known = "priority.web2 = 100: the same priority as web1"
+	harm := []string{"web1 has a route"}
+	tests := map[string]struct {
+		layout string
+		record judge.Record
+		want   layoutOutcome
+	}{
+		"no fault":                    {"two", judge.Record{}, layoutWorks},
+		"a fault":                     {"two", judge.Record{Leftovers: harm}, layoutFails},
+		"a known warning":             {"equal", judge.Record{Objections: []string{known}}, layoutWorks},
+		"that and an unrelated fault": {"equal", judge.Record{Objections: []string{known}, Leftovers: harm}, layoutFails},
+		"that warning out of place":   {"two", judge.Record{Objections: []string{known}}, layoutFails},
+		"a refusal":                   {"equal", judge.Record{Objections: []string{known}, Refused: true}, layoutFails},
+	}
+	for name, tt := range tests {
+		l, err := parseLayout(tt.layout)
+		if got := judgeLayout(l, tt.record, err); got.outcome != tt.want {
+			t.Errorf("%s: got %s (%s), want %s", name, got.outcome, got.summary, tt.want)
+		}
+	}
+}
+
+func TestRegressionIsAFaultThatTheLastReleaseLacks(t *testing.T) {
+	failure := func(steps ...string) layoutResult {
+		fault := func(step string) judge.Fault { return judge.Fault{Rule: judge.Prompt, Step: step} }
+		return layoutResult{outcome: layoutFails, judged: true, faults: slicesx.Map(steps, fault)}
+	}
+	tests := map[string]struct {
+		old  layoutResult
+		want bool
+	}{
+		"it passed":           {layoutResult{outcome: layoutWorks, judged: true}, true},
+		"it had other faults": {failure("failover"), true},
+		"it had this one too": {failure("failover", "crash"), false},
+		"it wasn't played":    {judgeLayout(layout{}, judge.Record{}, errors.New("no VM")), false},
+	}
+	for name, tt := range tests {
+		if got := failure("crash").versus(tt.old, true); strings.HasPrefix(got, "REGRESSION") != tt.want {
+			t.Errorf("%s: got %q, want a regression: %v", name, got, tt.want)
+		}
+	}
 }

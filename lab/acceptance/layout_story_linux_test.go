@@ -19,7 +19,9 @@ var story = column{name: "story", brief: true, play: func(c *cell) {
 	}
 	c.loseServer()
 	c.loseMaster("the master crashes", c.takeover(), (*host).crash, "it boots", (*host).boot)
-	c.closeFrontPort()
+	if !ignoresClosedPort(c.layout) {
+		c.closeFrontPort()
+	}
 }}
 
 // playLayout builds a layout, runs haldir check on each node, and plays the story unless the check fails.
