@@ -61,7 +61,9 @@ type bucketClaim struct {
 
 func (c *bucketClaim) divisor() uint64 { return 2*uint64(c.buckets) + 1 }
 
-// strongerThan reports whether c gets the next bucket before the other claim does. On a tie, the lower key wins.
+// strongerThan reports whether c's real server should get the next free bucket (a slot in the sh scheduler's hash
+// table) ahead of other's. The server with the higher weight/(2*buckets+1) wins, where buckets is how many it has so
+// far. On a tie, the server with the lower address wins, and then the one with the lower port.
 func (c *bucketClaim) strongerThan(other *bucketClaim) bool {
 	// Each strength is multiplied by both divisors, which avoids fractions.
 	strength := uint64(c.dest.Weight) * other.divisor()

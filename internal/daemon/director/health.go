@@ -91,7 +91,9 @@ func (h *health) adopt(
 	h.upSince = in.ResumeSlowStarts(live)
 }
 
-// recordNumber stores the value in v if it comes from a check that reads a number, and reports whether it has changed.
+// recordNumber copies the number that the verdict v carries into h.numbers, and reports whether it's the target's first
+// number or differs from the last one. Only a tracker that reads an integer from a file (config.TrackNumber) produces
+// such verdicts. If v carries no number, recordNumber keeps the last one and returns false.
 func (h *health) recordNumber(v healthcheck.Verdict) bool {
 	if v.Reason != track.ReasonNumber {
 		return false // no number was read, so the last one still applies

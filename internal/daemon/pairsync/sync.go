@@ -265,8 +265,10 @@ func (s configSync) replacing(digests ...string) []string {
 	return all
 }
 
-// offersTo reports whether the named node would apply the last confirmed config when it returns, judging by the config
-// that it was last seen running.
+// offersTo reports whether this node's offer, the last config confirmed for the pair (see configSync), extends to the
+// named node, so that the node would apply it when it returns. That's the case if the config that the node was last
+// seen running, ignoring an unconfirmed change, is one of the earlier configs that the offer replaces
+// (s.confirmed.Replaced). It returns false if there's no offer.
 func (s configSync) offersTo(name string) bool {
 	stillListed := s.replacing() // without those beyond maxReplaced
 	return slices.Contains(stillListed, s.partners[name].Digest)

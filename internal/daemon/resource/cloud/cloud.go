@@ -31,7 +31,9 @@ type Driver struct {
 	Log        *slog.Logger
 }
 
-// Describe implements resource.Driver. All the VIPs that a block moves through the cloud count as one pulled resource.
+// Describe implements resource.Driver. It describes all the VIPs that block moves through the cloud as a single
+// resource, or returns false if block has no [vrrp.move]. The mode is resource.Pulled, which means that the new master
+// takes the VIPs and the old master has nothing to release.
 func (*Driver) Describe(block *config.VRRP) (resource.Spec, bool) {
 	if block.Move == nil {
 		return resource.Spec{}, false
