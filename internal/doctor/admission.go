@@ -109,7 +109,7 @@ func (e *examination) portsByBlock() map[string]Ports {
 		for _, s := range trackedServers(e.Config, v) {
 			p := all[v.Name]
 			tracked, others := e.listenedRequests(v, s)
-			for _, r := range e.decisive(slices.Concat(tracked, others)) {
+			for _, r := range e.compared(slices.Concat(tracked, others)) {
 				p.add(r, e.admissionOf(r).state)
 			}
 			all[v.Name] = p
@@ -128,10 +128,22 @@ func (e *examination) portsByBlock() map[string]Ports {
 // VIP on another interface, typically a gateway address, unless the port has no other VIP. A server that listens on all
 // addresses listens there too, but that interface often has the port closed on purpose.
 func (e *examination) decisive(all []request) []request {
-	main := slicesx.Filter(all, func(r request) bool { return !e.isSideAddress(r.to.Addr()) })
+	return preferVIPs(all, func(vip netip.Addr) bool { return !e.isSideAddress(vip) })
+}
+
+// compared returns the decisive requests whose results the nodes compare. A backup may not be able to test a VIP on an
+// interface without a network of its own, so such a VIP only counts if the port has no other. Otherwise two nodes with
+// the same firewall would seem to differ.
+func (e *examination) compared(all []request) []request {
+	return preferVIPs(e.decisive(all), func(vip netip.Addr) bool { return e.entranceOf(vip, nil).ownNetwork })
+}
+
+// preferVIPs returns the requests to preferred VIPs, and all requests for the ports that have no such VIP.
+func preferVIPs(all []request, isPreferred func(netip.Addr) bool) []request {
+	preferred := slicesx.Filter(all, func(r request) bool { return isPreferred(r.to.Addr()) })
 	return slicesx.Filter(all, func(r request) bool {
 		samePort := func(other request) bool { return other.to.Port() == r.to.Port() }
-		return slices.Contains(main, r) || !slices.ContainsFunc(main, samePort)
+		return slices.Contains(preferred, r) || !slices.ContainsFunc(preferred, samePort)
 	})
 }
 

@@ -18,6 +18,8 @@ type entrance struct {
 	front  string     // the interface that real clients use
 	ifname string     // the interface that the test packets use: front, or its stand-in
 	client netip.Addr // invalid if no interface is fit for a test
+	// ownNetwork is true if this host has a network of its own on front, so that it's tested there in every role.
+	ownNetwork bool
 }
 
 // standsIn reports whether the test packets enter on a stand-in, an interface other than the one that real clients use.
@@ -35,7 +37,7 @@ func (e *examination) entranceOf(vip netip.Addr, servers []config.Real) entrance
 	block, _ := e.blockOf(vip)
 	front := e.frontOf(block, vip)
 	if client := e.clientOn(front, block, vip); client.IsValid() {
-		return entrance{front: front, ifname: front, client: client}
+		return entrance{front: front, ifname: front, client: client, ownNetwork: e.unusedAddress(front, vip).IsValid()}
 	}
 	standIns := []string{block.Interface}
 	if len(servers) > 0 { // the block's interface may be a heartbeat link without room for a client

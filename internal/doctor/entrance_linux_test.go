@@ -220,21 +220,88 @@ func TestSkippedTestsAreNotTakenForPassed(t *testing.T) {
 	}
 }
 
-func TestInconclusiveDRServiceDoesNotKeepTrackingFromNAT(t *testing.T) {
-	testenv.HostOnly(t)
-	w := outerBackup.host(t, "dr")
+// withNAT adds a NAT service on port 81 of a VIP to the DR service on the interface "outer", and a forward chain that
+// only accepts established connections and what the rules allow.
+func withNAT(w *ward, vip, rules string) {
 	const natService = `[[service]]
-name = "inner"
-listen = ["192.0.2.100:81"]
+name = "nat"
+listen = ["%s:81"]
 forward = "nat"
 real = [{ address = "192.0.2.11" }]
 `
-	w.cfg = loadConfig(t, "d1", fmt.Sprintf(outerText, "eth0", outerBackup.vip, "dr")+natService)
+	w.cfg = loadConfig(w.t, "d1", fmt.Sprintf(outerText+natService, "eth0", outerBackup.vip, "dr", vip))
 	w.sysctl("net/ipv4/conf/eth0/forwarding", "1")
-	w.nft(dropInputExcept("ct state established accept\ntcp dport 81 accept\niifname outer " + letWeb))
-	w.nft("table inet g { chain c { type filter hook forward priority 0; policy drop; ct state established accept; }; }")
-	if !w.inspect().NeedsConntrack {
-		t.Error("NAT doesn't get connection tracking")
+	w.nft("table inet g { chain c { type filter hook forward priority 0; policy drop; " + rules +
+		"ct state established accept; }; }")
+}
+
+func TestInconclusiveDRServiceDoesNotKeepTrackingFromNAT(t *testing.T) {
+	testenv.HostOnly(t)
+	for _, match := range []string{"iifname outer ", "ip saddr 198.51.100.0/24 "} {
+		for _, layout := range []outerLayout{outerBackup, outerMaster} {
+			w := layout.host(t, "dr")
+			withNAT(w, "192.0.2.100", "")
+			w.nft(dropInputExcept("ct state established accept\ntcp dport 81 accept\n" + match + letWeb))
+			if !w.inspect().NeedsConntrack {
+				t.Errorf("with %q on %+v, NAT doesn't get connection tracking", match, layout)
+			}
+		}
+	}
+}
+
+// Here NAT works without tracking, which would make the firewall drop the later packets of every DR connection.
+func TestStandInAloneDoesNotPutADRServiceAtRisk(t *testing.T) {
+	testenv.HostOnly(t)
+	w := outerBackup.host(t, "dr")
+	withNAT(w, "203.0.113.100", "oifname outer accept; ")
+	w.nft(dropInputExcept("ct state established accept\niifname outer tcp dport { 80, 81 } ct state new accept\n"))
+	if w.inspect().NeedsConntrack {
+		t.Error("connection tracking is turned on")
+	}
+}
+
+// Otherwise the master would report an outage, because the port seems to be open on the backup only.
+func TestNodesWithTheSameFirewallReportTheSamePorts(t *testing.T) {
+	testenv.HostOnly(t)
+	for name, layout := range map[string]outerLayout{"master": outerMaster, "backup": outerBackup} {
+		w := layout.host(t, "dr")
+		proxy("iifname eth0 "+letWeb, "0.0.0.0:80")(w)
+		w.cfg = loadConfig(t, "d1", strings.Replace(trackerText, "2001:db8::100/64", layout.vip+" dev outer", 1))
+		if got := w.inspect().Ports["edge"]; !slices.Equal(got.Open, []string{"80/tcp"}) || len(got.Closed) > 0 {
+			t.Errorf("the %s reports %+v, want port 80 open", name, got)
+		}
+	}
+}
+
+func TestUDPServerIsStillTriedIfAnotherVIPIsInDoubt(t *testing.T) {
+	testenv.HostOnly(t)
+	w := outerBackup.host(t, "dr")
+	w.addAddress("eth0", "192.0.2.100/24")
+	w.nft(dropInputExcept("udp dport 53 accept\n"))
+	w.cfg = loadConfig(t, "d1", strings.NewReplacer("2001:db8::100/64", outerBackup.vip+" dev outer",
+		"port = 80", "type = 'dns', port = 53, name = 'example.com'").Replace(trackerText))
+	w.do(func() error {
+		server, err := net.ListenPacket("udp4", ":53")
+		if err == nil {
+			t.Cleanup(func() { server.Close() })
+		}
+		return err
+	})
+	got := w.inspect().ClientPorts
+	if len(got) != 1 || got[0].Untested != netip.MustParseAddrPort("192.0.2.100:53") || !got[0].FirewallUnclear {
+		t.Errorf("got %+v, want the open VIP to be tried and the doubt to stay", got)
+	}
+}
+
+func TestARPIsNotTestedOnAnInterfaceWithoutIt(t *testing.T) {
+	testenv.HostOnly(t)
+	w := outerMaster.host(t, "dr")
+	w.changeLink("outer", netlink.LinkSetARPOff)
+	w.nft(dropInputExcept(letDirectors + letWeb))
+	for _, f := range w.examine() {
+		if f.IsOfFirewall() {
+			t.Errorf("got the finding %+v", f)
+		}
 	}
 }
 

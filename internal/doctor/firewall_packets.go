@@ -265,6 +265,9 @@ func (b *testBuilder) addConnectionSync() {
 
 // addResolution adds a firewall test for an ARP request or neighbor solicitation that asks for addr on ifname.
 func (b *testBuilder) addResolution(ifname string, addr netip.Addr) {
+	if link, _ := b.Host.Link(ifname); !answersARP(link) { // the kernel would discard it before the firewall sees it
+		return
+	}
 	t := test{
 		id:     "firewall-arp",
 		what:   "ARP requests for " + addr.String(),

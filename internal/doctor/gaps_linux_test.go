@@ -90,3 +90,15 @@ func TestAnotherAddressDoesNotHideAClosedPort(t *testing.T) {
 		})
 	}
 }
+
+func TestClientsOnAnAddressInAlsoExcuseAMonitoringPort(t *testing.T) {
+	testenv.HostOnly(t)
+	for _, monitoring := range []string{"127.0.0.1:8404", "0.0.0.0:8404"} {
+		w := master(t, "dr")
+		twoNetworks(inAlso, "iifname eth1 tcp dport 3128 accept\n", monitoring, "0.0.0.0:3128")(w)
+		w.cfg.VRRP[0].Track[0].Check.Port = 8404
+		if got := w.inspect().ClientPorts; len(got) != 1 || got[0].State != Doubtful {
+			t.Errorf("with a socket on %s, got %+v, want a doubt and no outage", monitoring, got)
+		}
+	}
+}

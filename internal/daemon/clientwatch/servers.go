@@ -67,7 +67,7 @@ func (s *localServers) examine(ctx context.Context, c *config.Config, clientPort
 		}
 		answered, misanswered := testSource(ctx, t, e.Untested, e.Own)
 		switch {
-		case answered:
+		case answered && !e.FirewallUnclear:
 			e.State = doctor.Open
 			e.What = fmt.Sprintf("a server answered at %s", e.Untested)
 		case misanswered:
