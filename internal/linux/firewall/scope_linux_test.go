@@ -72,6 +72,8 @@ func TestOnlyRulesForOtherInterfacesThanLoopbackMakeADropDependOnTheInterface(t 
 		nft + "iifname eth1 udp dport 9513 accept": false,
 		nft + "iifname vmap '{ eth1 : accept }'":   true,
 		nft + "iifgroup 7 accept":                  true,
+		nft + "meta mark 1 accept":                 true,
+		iptables + "-m mark --mark 1":              true,
 		iptables + "-i lo":                         false,
 		iptables + "-i eth1":                       true,
 		iptables + "-i eth1 -p tcp --dport 80":     true,
