@@ -16,6 +16,7 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 	tests := map[string]struct {
 		from, to          forwarding.Mode
 		blocked, untested modes // the modes that the firewall stops, and those whose test has no result
+		partial           modes // the modes for which some packets leave no trace
 		refused, warns    bool
 	}{
 		"stopped":              {from: "dr", to: "snat", blocked: modes{"snat"}, refused: true},
@@ -23,6 +24,8 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 		"has never worked":     {from: "dr", to: "snat", blocked: modes{"dr", "snat"}},
 		"may work now":         {from: "dr", to: "snat", blocked: modes{"snat"}, untested: modes{"dr"}, refused: true},
 		"may be stopped":       {from: "dr", to: "tun", untested: modes{"dr", "tun"}, warns: true},
+		"half tested":          {from: "dr", to: "nat", blocked: modes{"nat"}, partial: modes{"nat"}, warns: true},
+		"half tested now":      {from: "dr", to: "nat", blocked: modes{"nat"}, partial: modes{"dr"}, warns: true},
 		"the mode stays as is": {from: "dr", to: "dr", untested: modes{"dr"}},
 	}
 	for name, c := range tests {
@@ -33,6 +36,7 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 		next.Files = []string{"haldir.toml"}
 		errs, warnings := stoppedListeners(running, next, func(tested *config.Config) (f doctor.Forecast) {
 			s := tested.Services[0]
+			f.Partial = slices.Contains(c.partial, s.Forward)
 			if slices.Contains(c.blocked, s.Forward) {
 				obstacle := doctor.Obstacle{What: "it drops", Remedy: "open it"}
 				f.Blocked = []doctor.Blocked{{Service: s.Name, Protocol: s.Protocol, Listen: s.Listen[0], Obstacle: obstacle}}
