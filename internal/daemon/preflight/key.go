@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
@@ -31,6 +32,8 @@ func LacksKey(cfg *config.Config, folder string) (warnings config.Diagnostics) {
 	if cfg.UsesHMAC() {
 		consequence = "haldir won't start unless systemd passes it the pair key: "
 		_, err = AdvertKeys(folder)
+	} else if errors.Is(err, fs.ErrPermission) { // the daemon may run as a user who can read it
+		return nil
 	}
 	if err == nil {
 		return nil
@@ -38,11 +41,16 @@ func LacksKey(cfg *config.Config, folder string) (warnings config.Diagnostics) {
 	return config.Diagnostics{{File: cfg.Files[0], Message: consequence + err.Error()}}
 }
 
-// MissingKey returns the path of the pair key if there's no key in the config's directory and the config works without
-// one. That's a valid setup, so it's no warning, but the operator may just have forgotten to copy the key.
+// MissingKey returns the path of the pair key if there's no key, either as a file or as a credential, and the config
+// works without one. That's a valid setup, so it's no warning, but the operator may just have forgotten to copy the key.
 func MissingKey(cfg *config.Config, folder string) (path string) {
 	path = filepath.Join(folder, secret.PairKey)
-	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) || cfg.UsesHMAC() || len(cfg.VRRP) == 0 {
+	mayExist := func(path string) bool {
+		_, err := os.Lstat(path)
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	places := []string{path, path + ".cred", secret.Path("credential " + secret.PairKey)} // .cred is the encrypted key
+	if slices.ContainsFunc(places, mayExist) || cfg.UsesHMAC() || len(cfg.VRRP) == 0 {
 		return ""
 	}
 	return path

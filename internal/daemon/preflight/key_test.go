@@ -51,3 +51,11 @@ func TestKeyWithoutSignedAdverts(t *testing.T) {
 		t.Errorf("with a key that everyone can read, got %v, want a warning", got)
 	}
 }
+
+func TestEncryptedKeyIsNotMissing(t *testing.T) {
+	folder := t.TempDir()
+	testenv.Must(t, os.WriteFile(filepath.Join(folder, secret.PairKey+".cred"), nil, 0o600))
+	if got := MissingKey(configtest.Pair("lvs1"), folder); got != "" {
+		t.Errorf("MissingKey = %q, want none", got)
+	}
+}
