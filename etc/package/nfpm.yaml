@@ -13,6 +13,7 @@ description: |
 homepage: ${PLACE}
 license: Apache-2.0
 suggests: [ipvsadm, curl]
+overrides: {rpm: {recommends: [tar]}} # for the steps that haldir init prints
 changelog: dist/stage/changelog.yaml
 rpm: {group: System Environment/Daemons, buildhost: localhost}
 scripts:

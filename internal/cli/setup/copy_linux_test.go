@@ -42,3 +42,17 @@ func TestCopyKeepsNamesAndModes(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedCopyLeavesNoKeyBehind(t *testing.T) {
+	from, home := t.TempDir(), t.TempDir()
+	testenv.Must(t, os.WriteFile(filepath.Join(from, "pair.key"), []byte("secret"), 0o600))
+	command := Login{User: "ann", Sudo: true}.copyFiles(from, []string{"pair.key"}, "web2", filepath.Join(from, "none"), "")
+	shell := exec.CommandContext(t.Context(), "sh", "-c", standIns+command)
+	shell.Env = append(os.Environ(), "HOME="+home)
+	if err := shell.Run(); err == nil {
+		t.Errorf("%s succeeded without the directory", command)
+	}
+	if left, _ := os.ReadDir(home); len(left) > 0 {
+		t.Errorf("%s left %v in the home directory", command, left)
+	}
+}

@@ -34,7 +34,7 @@ func TestStepsRepeatUnusualFlags(t *testing.T) {
 	for _, want := range []string{
 		"| ssh web2.example.com ",
 		"haldir run -c " + path + " --node web2",
-		"| ssh 2001:db8::11 ",
+		"for host in 2001:db8::11; do ",
 	} {
 		if !slices.ContainsFunc(got, func(command string) bool { return strings.Contains(command, want) }) {
 			t.Errorf("%q lacks %s", got, want)
@@ -89,7 +89,8 @@ func TestRealServersAreSetUpBeforeTheNodes(t *testing.T) {
 }
 
 func TestUntrackedServersComeWithTheCommandToTrackThem(t *testing.T) {
-	const nginx, redo = "nginx 0.0.0.0:80", "rm /etc/haldir/haldir.toml && haldir init 192.0.2.100 web2"
+	const nginx = "nginx 0.0.0.0:80"
+	const redo = "mv /etc/haldir/haldir.toml /etc/haldir/haldir.toml.bak && haldir init 192.0.2.100 web2"
 	tests := []struct {
 		flags, servers string
 		want           string // the flags of each alternative, separated by |
@@ -99,6 +100,7 @@ func TestUntrackedServersComeWithTheCommandToTrackThem(t *testing.T) {
 		{"", "docker-proxy 0.0.0.0:80", " --port 80 --http /"},
 		{"", "docker-proxy 0.0.0.0:80,docker-proxy 0.0.0.0:443", " --port 80 --port 443 --http /"},
 		{"", nginx + ",systemd-resolve 127.0.0.53:53,dnsmasq 10.1.0.2:53,sshd 0.0.0.0:22,dockerd 0.0.0.0:2376", ""},
+		{"", "haproxy 0.0.0.0:80,haproxy 0.0.0.0:8404", ""},
 		{" --port 80", nginx + ",dnsmasq 0.0.0.0:53", ""},
 	}
 	for _, tt := range tests {

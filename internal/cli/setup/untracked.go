@@ -23,7 +23,7 @@ type untracked struct {
 func (p *Plan) findUntracked(servers []facts.Server) (found []untracked) {
 	for _, s := range servers {
 		port := s.At.Port()
-		if !isLikely(s) || !p.facesClients(s.At.Addr()) || slices.Contains(p.Ports, port) {
+		if !isLikely(s) || !p.facesClients(s.At.Addr()) || slices.Contains(p.Ports, port) || p.tracksProgram(s, servers) {
 			continue
 		}
 		i := slices.IndexFunc(found, func(u untracked) bool {
@@ -37,6 +37,13 @@ func (p *Plan) findUntracked(servers []facts.Server) (found []untracked) {
 		}
 	}
 	return found
+}
+
+// tracksProgram reports whether the plan tracks another port of the same proxy, and so notices if it dies.
+func (p *Plan) tracksProgram(s facts.Server, servers []facts.Server) bool {
+	return preflight.IsProxy(s) && slices.ContainsFunc(servers, func(other facts.Server) bool {
+		return other.Program == s.Program && slices.Contains(p.Ports, other.At.Port())
+	})
 }
 
 // isLikely reports whether a server is of a kind that people put behind a VIP.
@@ -96,5 +103,6 @@ func (p *Plan) redo(site Site, flags string) string {
 	if site.Unwritten {
 		return command + " --print"
 	}
-	return "rm " + shellWord(site.Path) + " && " + command
+	// Keep the old file, because init may still refuse, for example if haldir has been started in the meantime.
+	return fmt.Sprintf("mv %s %s && %s", shellWord(site.Path), shellWord(site.Path+".bak"), command)
 }
