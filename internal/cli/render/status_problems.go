@@ -18,11 +18,16 @@ const problemsShown = 8
 func whyWarning(s api.Status) string {
 	all := make(map[netip.AddrPort]bool)
 	down := make(map[netip.AddrPort]bool)
+	portless := portlessServers(s.Services)
 	for _, service := range s.Services {
 		for _, r := range service.Real {
-			all[serverOf(service, r)] = true
+			server := r.Address
+			if portless[server] {
+				server = netip.AddrPortFrom(server.Addr(), 0)
+			}
+			all[server] = true
 			if r.UnexpectedlyDown() {
-				down[serverOf(service, r)] = true
+				down[server] = true
 			}
 		}
 	}
@@ -42,14 +47,19 @@ func whyWarning(s api.Status) string {
 	return "see the problem below"
 }
 
-// serverOf identifies a real server for counting. The status lists it once for each port that clients use, so its port
-// only tells it apart from others if the config gives it a port of its own.
-func serverOf(service api.ServiceStatus, r api.RealStatus) netip.AddrPort {
-	listen, err := netip.ParseAddrPort(service.Listen)
-	if err == nil && listen.Port() == r.Address.Port() {
-		return netip.AddrPortFrom(r.Address.Addr(), 0)
+// portlessServers returns the real servers that a service reaches on its own port. The status lists such a server once
+// for each port that clients use, so its port doesn't tell it apart from others.
+func portlessServers(services []api.ServiceStatus) map[netip.AddrPort]bool {
+	portless := make(map[netip.AddrPort]bool)
+	for _, service := range services {
+		listen, err := netip.ParseAddrPort(service.Listen)
+		for _, r := range service.Real {
+			if err == nil && listen.Port() == r.Address.Port() {
+				portless[r.Address] = true
+			}
+		}
 	}
-	return r.Address
+	return portless
 }
 
 // downServer is a real server that is down.
