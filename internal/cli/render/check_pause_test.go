@@ -11,7 +11,7 @@ import (
 func TestCheckNamesThePriceOfMaxPause(t *testing.T) {
 	byInterval := map[time.Duration]string{
 		100 * time.Millisecond: "after a crash, they hang for at least 2.3s more",
-		200 * time.Millisecond: "normally wait just a few milliseconds longer (500ms at most)",
+		200 * time.Millisecond: "normally wait just a few milliseconds longer (up to 500ms under overload)",
 		time.Second:            "has no effect",
 	}
 	for interval, want := range byInterval {
