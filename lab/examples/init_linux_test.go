@@ -59,7 +59,7 @@ func (s *site) hostsFor(step initStep) []host {
 	switch {
 	case strings.HasPrefix(step.what, "On both nodes"):
 		return s.hostsNamed("web1,web2")
-	case strings.HasPrefix(step.what, "On each real server"):
+	case strings.Contains(strings.ToLower(step.what), "on each real server"):
 		return s.hostsNamed(strings.Join(s.realServers, ","))
 	}
 	return s.hostsNamed("web1")
