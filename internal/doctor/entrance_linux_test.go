@@ -249,6 +249,31 @@ func TestInconclusiveDRServiceDoesNotKeepTrackingFromNAT(t *testing.T) {
 	}
 }
 
+func TestLaterDRPacketsOnAStandInDoNotKeepTrackingFromNAT(t *testing.T) {
+	testenv.HostOnly(t)
+	w := outerBackup.host(t, "dr")
+	withNAT(w, "192.0.2.100", "")
+	w.nft(dropInputExcept("iifname outer accept\nct state established accept\ntcp dport { 80, 81 } ct state new accept\n"))
+	if !w.inspect().NeedsConntrack {
+		t.Error("NAT doesn't get connection tracking")
+	}
+}
+
+func TestForecastSaysWhichDropsConntrackWouldEnd(t *testing.T) {
+	testenv.HostOnly(t)
+	for input, want := range map[string]bool{"tcp dport 81 accept\n": true, "": false} {
+		w := outerMaster.host(t, "dr")
+		withNAT(w, "192.0.2.100", "")
+		w.nft(dropInputExcept("ct state established accept\n" + input + letWeb))
+		in := w.clientPortInput()
+		in.Segment.Untraced = "one packet wasn't sent"
+		got := ForecastListeners(in)
+		if !got.Partial || len(got.Blocked) != 1 || got.Blocked[0].OnlyUntracked != want {
+			t.Errorf("with %q, got %+v, want one obstacle with OnlyUntracked = %v", input, got, want)
+		}
+	}
+}
+
 // Here NAT works without tracking, which would make the firewall drop the later packets of every DR connection.
 func TestStandInAloneDoesNotPutADRServiceAtRisk(t *testing.T) {
 	testenv.HostOnly(t)

@@ -25,6 +25,7 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 		"may work now":         {from: "dr", to: "snat", blocked: modes{"snat"}, untested: modes{"dr"}, refused: true},
 		"may be stopped":       {from: "dr", to: "tun", untested: modes{"dr", "tun"}, warns: true},
 		"half tested":          {from: "dr", to: "nat", blocked: modes{"nat"}, partial: modes{"nat"}, warns: true},
+		"half tested, stopped": {from: "dr", to: "snat", blocked: modes{"snat"}, partial: modes{"snat"}, refused: true},
 		"half tested now":      {from: "dr", to: "nat", blocked: modes{"nat"}, partial: modes{"dr"}, warns: true},
 		"the mode stays as is": {from: "dr", to: "dr", untested: modes{"dr"}},
 	}
@@ -38,7 +39,7 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 			s := tested.Services[0]
 			f.Partial = slices.Contains(c.partial, s.Forward)
 			if slices.Contains(c.blocked, s.Forward) {
-				obstacle := doctor.Obstacle{What: "it drops", Remedy: "open it"}
+				obstacle := doctor.Obstacle{What: "it drops", Remedy: "open it", OnlyUntracked: s.Forward == forwarding.NAT}
 				f.Blocked = []doctor.Blocked{{Service: s.Name, Protocol: s.Protocol, Listen: s.Listen[0], Obstacle: obstacle}}
 			}
 			if slices.Contains(c.untested, s.Forward) {
