@@ -1,5 +1,5 @@
 // Package healthcheck checks whether the real servers (backends) of a load balancer work. It probes each one at
-// regular intervals and reports it as up or down. What that means for a pool is up to you: the package doesn't apply
+// regular intervals and reports it as up or down. You decide how to act on that, because the package doesn't apply
 // weights, enforce a quorum or drain connections.
 //
 // # Running checks

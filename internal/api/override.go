@@ -52,7 +52,7 @@ const (
 // OverrideRecord is an override together with what it applies to, in the form that nodes save and send to each other.
 type OverrideRecord struct {
 	Service string `json:"service"`
-	Real    string `json:"real"` // the real server's name in the config; for a maintenance, the node name
+	Real    string `json:"real"` // the real server's name in the config; in a maintenance record, the node name
 	Override
 	// Stamp is higher than the stamp of every record that was known when this one was made. Earlier versions did
 	// not set it.

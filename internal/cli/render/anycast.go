@@ -84,7 +84,7 @@ func describeAnycast(cfg *config.Config, a config.Anycast) string {
 		a.Name, addresses, a.Interface, when, a.Linger)
 }
 
-// AnycastMaintenance returns what a maintenance, or its end, means for the anycast VIPs of a node.
+// AnycastMaintenance describes how turning maintenance on or off affects a node's anycast VIPs.
 func AnycastMaintenance(addresses []netip.Addr, node string, on bool) string {
 	list := safetext.List(slicesx.Map(addresses, netip.Addr.String))
 	switch {

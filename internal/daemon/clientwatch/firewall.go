@@ -52,13 +52,13 @@ func (f *firewallTest) resultFor(ctx context.Context, now time.Time, packets []n
 // through it, and generation is the nftables ruleset's generation, which changes whenever the rules do.
 //
 // A test is due immediately if the last result is for different packets, if the last attempt found another process
-// testing, or if the rules have changed and the last inspection found more closed ports than the one before.
+// testing, or if the rules have changed and the last inspection found more closed ports than the previous one.
 //
 // Otherwise, no test is due until the last result is f.pause old. From then on:
 //
-//   - If the rules have changed or the last test was incomplete, a test is due, and due doubles f.pause, keeping it
+//   - If the rules have changed or the last test was incomplete, a test is due. f.pause then doubles, but stays
 //     between minRetest and maxRetest.
-//   - If not, due resets f.pause to zero. A test is then only due if the firewall was found to block clients
+//   - If not, f.pause goes back to zero. A test is then only due if the firewall was found to block clients
 //     (f.stopsClients) and the last result is at least maxRetest old.
 func (f *firewallTest) due(now time.Time, packets []nftrace.Packet, generation uint32) bool {
 	if !slices.Equal(packets, f.packets) || f.postponed > 0 || f.result.Busy {
