@@ -5,6 +5,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -97,6 +98,19 @@ var bridgeFaults = []fault{
 		make:  rules(dropInputExcept(letND + letVRRP + letPeers + "ct state invalid drop\n")),
 		want:  []string{"firewall-service"},
 		title: "the firewall drops requests for 192.0.2.100:80 (service web)",
+	},
+	{
+		name: "the bridge only stands in for the clients' interface",
+		host: bridgedDirector,
+		mode: "dr",
+		make: func(w *ward) {
+			w.addCable("outer")
+			block := &w.cfg.VRRP[0]
+			block.Attributes = []config.ExtraAddress{{Prefix: block.Addresses[0], Interface: "outer"}}
+			w.nft(dropInputExcept(letND + letVRRP + letPeers + "ct state invalid drop\n" + letWeb))
+		},
+		want:  []string{"firewall-unclear"},
+		title: "the firewall may drop requests for 192.0.2.100:80 (service web) on outer",
 	},
 	{
 		name: "without vmac",
