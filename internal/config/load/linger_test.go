@@ -106,19 +106,20 @@ linger = "%s"
 name = "web"
 listen = ["203.0.113.100:80"]
 forward = "dr"
-real = [{ address = "10.0.0.11" }]
+real = [{ address = "%s" }]
 `
 	tests := map[string]struct {
-		linger, onEth0       string
+		linger, onEth0, real string
 		dummy, missing, want bool
 	}{
-		"only IPv6":         {"10s", "fe80::1/64", false, false, true},
-		"only the VIP":      {"10s", "203.0.113.100/24", false, false, true},
-		"a private address": {"10s", "172.16.0.1/24", false, false, false},
-		"a /32":             {"10s", "203.0.113.1/32", false, false, false},
-		"a dummy":           {"10s", "fe80::1/64", true, false, false},
-		"not there yet":     {"10s", "fe80::1/64", false, true, false},
-		"no linger":         {"0s", "fe80::1/64", false, false, false},
+		"only IPv6":         {"10s", "fe80::1/64", "10.0.0.11", false, false, true},
+		"only the VIP":      {"10s", "203.0.113.100/24", "10.0.0.11", false, false, true},
+		"a private address": {"10s", "172.16.0.1/24", "10.0.0.11", false, false, false},
+		"a /32":             {"10s", "203.0.113.1/32", "10.0.0.11", false, false, false},
+		"a dummy":           {"10s", "fe80::1/64", "10.0.0.11", true, false, false},
+		"not there yet":     {"10s", "fe80::1/64", "10.0.0.11", false, true, false},
+		"no linger":         {"0s", "fe80::1/64", "10.0.0.11", false, false, false},
+		"a real server too": {"10s", "fe80::1/64", "10.0.0.1", false, false, false},
 	}
 	for name, tt := range tests {
 		opt := twoNetworks()
@@ -137,7 +138,7 @@ real = [{ address = "10.0.0.11" }]
 				{net.Interface{Index: 3, Name: "eth1"}, netip.MustParsePrefix("10.0.0.1/24")},
 			}, nil
 		}
-		warnings := fmt.Sprint(loadText(t, fmt.Sprintf(text, tt.linger), opt).Warnings)
+		warnings := fmt.Sprint(loadText(t, fmt.Sprintf(text, tt.linger, tt.real), opt).Warnings)
 		if strings.Contains(warnings, "can't linger, because eth0 has no IPv4 address") != tt.want {
 			t.Errorf("%s: the warnings are %q, want this one: %v", name, warnings, tt.want)
 		}
