@@ -38,6 +38,7 @@ func TestTunnelFromTheVIPIsPredicted(t *testing.T) {
 		"a /32 as the source": {"192.0.2.2/32", " src 192.0.2.2", "", false},
 		"a network":           {"192.0.2.2/24", "", "", false},
 		"a lower VIP":         {"192.0.2.2/32", "", "192.0.2.99/24", false},
+		"a lower, longer VIP": {"192.0.2.2/32", "", "192.0.2.50/25", false},
 		"a higher VIP":        {"192.0.2.2/32", "", "192.0.2.101/24", true},
 	} {
 		w := tunnelDirector(t, tt.own, tt.source)
