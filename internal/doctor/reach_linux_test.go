@@ -65,7 +65,7 @@ func TestTunnelFromTheVIPIsPredicted(t *testing.T) {
 	}
 }
 
-// With vmac the VIP is on another interface than the route, and a block's own routes may name a source.
+// With vmac, the VIP isn't on the route's interface. A block with routes may set a source address itself.
 func TestTunnelFromTheVIPIsNotPredictedIfTheMasterRoutesDifferently(t *testing.T) {
 	for name, change := range map[string]func(*config.VRRP){
 		"vmac":   func(v *config.VRRP) { v.VMAC = true },
