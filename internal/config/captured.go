@@ -24,7 +24,6 @@ func (s *Service) Captures(v *VRRP) (all []Capture) {
 		return nil
 	}
 	virtual := s.Addresses()
-	networks := slices.Concat(v.Addresses, slicesx.Map(v.Also, func(a ExtraAddress) netip.Prefix { return a.Prefix }))
 	for _, server := range s.RemoteServers() {
 		matching := slicesx.Filter(v.Routes, func(r Route) bool {
 			return r.Table == netif.MainTable && r.Destination.Contains(server.Address)
@@ -36,7 +35,7 @@ func (s *Service) Captures(v *VRRP) (all []Capture) {
 			return cmp.Or(cmp.Compare(a.Destination.Bits(), b.Destination.Bits()), cmp.Compare(b.Metric, a.Metric))
 		})
 		c := Capture{Route: best, Server: server.Address}
-		if hasSource(best) && slices.Contains(virtual, best.Source) && !c.hostHasCloserRoute(s.Forward, networks) {
+		if hasSource(best) && slices.Contains(virtual, best.Source) && !c.hostHasCloserRoute(s.Forward, v) {
 			all = append(all, c)
 		}
 	}
@@ -52,9 +51,13 @@ func (c Capture) Bypass() Route {
 }
 
 // hostHasCloserRoute reports whether the config shows that the host reaches the server by a more specific route.
-func (c Capture) hostHasCloserRoute(forward forwarding.Mode, networks []netip.Prefix) bool {
+func (c Capture) hostHasCloserRoute(forward forwarding.Mode, v *VRRP) bool {
 	isDefault := c.Route.Destination.Bits() <= 1 // or one of its halves
 	isNeighbour := forward == forwarding.DR
 	closer := func(p netip.Prefix) bool { return p.Contains(c.Server) && p.Bits() > c.Route.Destination.Bits() }
-	return (isDefault && isNeighbour) || slices.ContainsFunc(networks, closer)
+	alsoCloser := func(a ExtraAddress) bool { return closer(a.Prefix) }
+	if isDefault && isNeighbour {
+		return true
+	}
+	return slices.ContainsFunc(v.Addresses, closer) || slices.ContainsFunc(v.Also, alsoCloser)
 }

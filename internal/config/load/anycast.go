@@ -88,20 +88,12 @@ func parseAnycastInterface(name string) (string, problem) {
 	return name, checkInterface(name)
 }
 
-// anycastOf returns the [[anycast]] block that has an address, or nil.
-func (doc *document) anycastOf(a netip.Addr) *anycastBlock {
-	b, _ := slicesx.Find(doc.anycast, func(b *anycastBlock) bool {
-		return slices.Contains(b.Addresses, a)
-	})
-	return b
-}
-
 // holderOf returns the kind and the name of the block that has an address. Both are empty if there is none.
 func (doc *document) holderOf(a netip.Addr) (kind, name string) {
 	if b := doc.holders[a]; b != nil {
 		return "vrrp", b.VRRP.Name
 	}
-	if b := doc.anycastOf(a); b != nil {
+	if b := doc.anycastHolders[a]; b != nil {
 		return "anycast", b.Name
 	}
 	return "", ""

@@ -24,13 +24,16 @@ func (doc *document) warnGatewayLinger(b *vrrpBlock) {
 	movesAlong := func(name string) bool {
 		return name == b.Name || (group != nil && slices.Contains(group.Members, name))
 	}
-	first, _ := slicesx.Find(doc.vrrp, func(other *vrrpBlock) bool { return other.Linger > 0 && movesAlong(other.Name) })
+	blocks := doc.vrrpByName[b.Name]
+	if group != nil {
+		blocks = slicesx.Filter(doc.vrrp, func(other *vrrpBlock) bool { return movesAlong(other.Name) })
+	}
+	first, _ := slicesx.Find(blocks, func(other *vrrpBlock) bool { return other.Linger > 0 })
 	refused := doc.config.LingerObstacle(b.VRRP) != ""
 	if b != first || refused {
 		return
 	}
 
-	blocks := slicesx.Filter(doc.vrrp, func(other *vrrpBlock) bool { return movesAlong(other.Name) })
 	interfaces := doc.vipInterfaces(blocks)
 	if len(interfaces) < 2 {
 		return

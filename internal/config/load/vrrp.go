@@ -30,6 +30,11 @@ type vrrpBlock struct {
 	track     []trackBlock
 	// These are true if errors left the list addresses or the list peers incomplete.
 	addressesInvalid, peersInvalid bool
+
+	// indexVIPs sets these fields.
+	position     int                   // the index in document.vrrp
+	interfaces   []string              // the result of VRRP.Interfaces
+	vipInterface map[netip.Addr]string // the result of VRRP.InterfaceOf for each VIP
 }
 
 // defaultPriority is from RFC 9568, section 5.2.4.
