@@ -5,21 +5,25 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net"
+	"os/exec"
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
 // These scripts stand in for programs that need an SSH server or a real account. ssh sends its destination, command and
-// input to the test, which answers with the exit status and the output.
+// input to the test, which answers with each line of output as it appears, and then with the exit status.
 const (
 	ssh = `#!/bin/bash
-[ "$1" != -t ] || shift
+[ "$1" != -t ] || { shift; exec </dev/null; }
+[[ $1 == *@* || $UID == 0 ]] || set -- "admin@$1" "${@:2}"
 exec 3<>/dev/tcp/127.0.0.1/22 || exit 255
 echo "$1 $(printf %s "${*:2}" | base64 -w 0) $(base64 -w 0)" >&3
-read -r status <&3
-cat <&3
-exit "$status"
+while IFS= read -r line <&3; do
+	[[ $line == '>'* ]] || exit "$line"
+	printf '%s\n' "${line:1}"
+done
+exit 255
 `
 	scp = `#!/bin/bash
 target=$2
@@ -38,20 +42,24 @@ const asAdmin = "cd /run/admin; setpriv --reuid 1000 --regid 1000 --clear-groups
 // installSSH lets the site's machines reach each other as admin, but not as root. Add all machines first.
 func (s *site) installSSH() {
 	for name, h := range s.hosts {
-		if name != h.name { // a real server's address
-			continue
+		if name == h.name { // not a real server's address
+			h.installSSH()
 		}
-		for program, text := range map[string]string{"ssh": ssh, "scp": scp, "sudo": sudo} {
-			h.Write("/usr/local/sbin/"+program, text, 0o755)
-		}
-		h.run("install -d -o 1000 /run/admin")
-		listener := h.Listen("127.0.0.1:22")
-		go func() {
-			for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-				s.serveSSH(conn)
-			}
-		}()
 	}
+}
+
+func (h host) installSSH() {
+	for program, text := range map[string]string{"ssh": ssh, "scp": scp, "sudo": sudo} {
+		h.Write("/usr/local/sbin/"+program, text, 0o755)
+	}
+	h.run("install -d -o 1000 /run/admin")
+	h.run("[ ! -d ~root/.ssh ] || mount -t tmpfs keys ~root/.ssh") // haldir init looks for root's keys
+	listener := h.Listen("127.0.0.1:22")
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			go h.site.serveSSH(conn)
+		}
+	}()
 }
 
 func (s *site) serveSSH(conn net.Conn) {
@@ -63,9 +71,20 @@ func (s *site) serveSSH(conn net.Conn) {
 	name, isAdmin := strings.CutPrefix(destination, "admin@")
 	h, found := s.hosts[name]
 	if err != nil || !isAdmin || !found {
-		fmt.Fprintf(conn, "255\n%s: Permission denied\n", destination)
+		fmt.Fprintf(conn, ">%s: Permission denied\n255\n", destination)
 		return
 	}
-	out, err := h.Try("echo " + quoted(input) + " | base64 -d | { " + asAdmin + quoted(string(command)) + "; }")
-	fmt.Fprintf(conn, "%d\n%s\n", testsite.ExitStatus(err), out)
+	argv := append(h.Enter(), "bash", "-c", "exec 2>&1; "+asAdmin+quoted(string(command)))
+	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd.Env = []string{"PATH=/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"}
+	cmd.Stdin = base64.NewDecoder(base64.StdEncoding, strings.NewReader(input))
+	output, err := cmd.StdoutPipe()
+	if err != nil || cmd.Start() != nil {
+		return // ssh exits with 255
+	}
+	for lines := bufio.NewScanner(output); err == nil && lines.Scan(); {
+		_, err = fmt.Fprintf(conn, ">%s\n", lines.Text())
+	}
+	_ = output.Close() // like sshd, tell the command if the client has stopped reading
+	fmt.Fprintln(conn, testsite.ExitStatus(cmd.Wait()))
 }
