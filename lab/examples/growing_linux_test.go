@@ -50,28 +50,12 @@ func (h host) addEntry(setting, entry string) {
 	h.Write(testsite.ConfigPath, strings.Replace(config, opening, opening+entry+", ", 1)+"\n", 0o644)
 }
 
-// asOperator runs a script without root privileges. Its sudo gets them back, and its ssh prints the script that the
-// other host would run.
-func (h host) asOperator(script string) string {
-	h.site.Helper()
-	const standIns = `set -o pipefail
-		sudo() { setpriv --reuid 0 "$@"; }
-		export -f sudo
-		ssh() {
-			[ "$1" != -t ] || shift
-			[[ $1 != root@* ]]
-			printf 'base64 -d <<<%q | bash -c %q\n' "$(base64)" "$2"
-		}
-	`
-	return h.run("install -d -o nobody /run/home; cd /run/home\n" +
-		"setpriv --reuid nobody --inh-caps +setuid --ambient-caps +setuid bash -ec " + quoted(standIns+script))
-}
-
 // join sets up a new node with the files of a running one.
 func (h host) join(running host) {
 	s := h.site
 	s.Helper()
-	h.asOperator(running.asOperator(testenv.Commands(s, "docs/operation.md", "ssh -t")))
+	command := testenv.Commands(s, "docs/operation.md", "host=lvs3")
+	running.run(asAdmin + quoted(strings.Replace(command, "lvs3", h.name, 1)))
 	h.run(growingCommands(s, "systemctl enable[^`]*"))
 }
 
@@ -132,6 +116,7 @@ func TestAddingAndReplacingANode(t *testing.T) {
 			lvs1 := s.server("lvs1").plug("eth0", "lan", "192.0.2.2/24")
 			lvs2 := s.server("lvs2").plug("eth0", "lan", "192.0.2.3/24")
 			lvs3 := s.server("lvs3").plug("eth0", "lan", "192.0.2.4/24")
+			s.installSSH()
 			s.startKeyedPair(remediesFile + peers + "\n")
 			expectSameConfig(lvs1, lvs2)
 
@@ -149,6 +134,7 @@ func TestAddingAndReplacingANode(t *testing.T) {
 			lvs2.PowerOn()
 			lvs2.run("rm -r /etc/haldir/* /var/lib/haldir/*")
 			lvs2.installUnits()
+			lvs2.installSSH()
 			lvs2.join(lvs1)
 			lvs2.await("haldir status | grep -o 'lvs2 .here. *maintenance'", "lvs2")
 
