@@ -39,8 +39,11 @@ func (f *hostFlags) readHost(
 		return in, nil, err
 	}
 
-	routesTo = append(routesTo, doctor.Destinations(in.Config)...)
-	in.Host = facts.Read(ctx, facts.Wants{WaysTo: routesTo})
+	ways := doctor.Destinations(in.Config)
+	for _, to := range routesTo {
+		ways = append(ways, facts.Way{To: to})
+	}
+	in.Host = facts.Read(ctx, facts.Wants{Ways: ways})
 	in.Host.ReadModules(doctor.Modules(in)...)
 
 	status, err := f.client().Status(ctx)

@@ -33,6 +33,8 @@ func (e *examination) admissionOf(r request) admission {
 	case traced && o.stops():
 		by, _ := o.packetTrace.Dropped()
 		return admission{state: Closed, what: o.what, evidence: by.String(), remedy: o.acceptCommand()}
+	case traced && o.entrance.standsIn() && o.dropped():
+		return doubt("a test packet was dropped, but " + o.entrance.whyStandIn())
 	case traced && o.entrance.standsIn():
 		return doubt(o.entrance.whyStandIn())
 	case traced && o.dropped():

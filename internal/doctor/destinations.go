@@ -1,9 +1,10 @@
 package doctor
 
 import (
-	"net/netip"
+	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -11,45 +12,49 @@ import (
 // the made-up clients that test packets come from.
 const maxRoutes = 64
 
-// Destinations returns the addresses whose routes Examine needs in Host.Ways: every real server except the node itself,
-// and the made-up clients that test packets may come from.
-func Destinations(c *config.Config) []netip.Addr {
+// Destinations returns the routes that Examine needs in Host.Ways: those to every real server except the node itself,
+// and to the made-up clients that test packets may come from.
+func Destinations(c *config.Config) []facts.Way {
 	if c == nil {
 		return nil
 	}
 	all := allNearbyClients(c)
 	for _, service := range c.Services {
 		for _, real := range service.RemoteServers() {
-			all = append(all, real.Address)
+			all = append(all, facts.Way{To: real.Address})
 		}
 	}
 	return all
 }
 
-// ClientPortDestinations returns the addresses whose routes Inspect needs in Host.Ways. The daemon looks them up every
+// ClientPortDestinations returns the routes that Inspect needs in Host.Ways. The daemon looks them up every
 // few seconds, so unlike Destinations, this only includes the first real server for each VIP and port of a service.
-func ClientPortDestinations(c *config.Config) []netip.Addr {
-	var servers []netip.Addr
+func ClientPortDestinations(c *config.Config) []facts.Way {
+	var servers []facts.Way
 	for listen, s := range config.Listeners(c.Services) {
 		if len(servers) == maxRoutes {
 			break
 		}
 		if remote := s.At(listen).RemoteServers(); len(remote) > 0 {
-			servers = slicesx.Include(servers, remote[0].Address)
+			servers = slicesx.Include(servers, facts.Way{To: remote[0].Address})
 		}
 	}
 	return append(servers, allNearbyClients(c)...)
 }
 
-// allNearbyClients returns the made-up client addresses near every VIP in the config (see nearbyClients), without
-// duplicates. It stops once it has maxRoutes of them.
-func allNearbyClients(c *config.Config) (all []netip.Addr) {
+// allNearbyClients returns the ways from every VIP in the config to the made-up clients near it (see nearbyClients),
+// one for each client. It stops once it has maxRoutes of them.
+func allNearbyClients(c *config.Config) (all []facts.Way) {
 	for _, v := range c.Blocks() {
 		for _, vip := range v.Placed() {
 			if len(all) >= maxRoutes {
 				return all
 			}
-			all = slicesx.Include(all, nearbyClients(vip.Prefix)...)
+			for _, client := range nearbyClients(vip.Prefix) {
+				if !slices.ContainsFunc(all, func(w facts.Way) bool { return w.To == client }) {
+					all = append(all, facts.Way{From: vip.Prefix.Addr(), To: client})
+				}
+			}
 		}
 	}
 	return all

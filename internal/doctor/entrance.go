@@ -20,6 +20,7 @@ type entrance struct {
 	client netip.Addr // invalid if no interface is fit for a test
 	// ownNetwork is true if this host has a network of its own on front, so that it's tested there in every role.
 	ownNetwork bool
+	held       bool // this host has the VIP, so real clients arrive here
 }
 
 // standsIn reports whether the test packets enter on a stand-in, an interface other than the one that real clients use.
@@ -36,8 +37,10 @@ func (n entrance) path() string {
 func (e *examination) entranceOf(vip netip.Addr, servers []config.Real) entrance {
 	block, _ := e.blockOf(vip)
 	front := e.frontOf(block, vip)
-	if client := e.clientOn(front, block, vip); client.IsValid() {
-		return entrance{front: front, ifname: front, client: client, ownNetwork: e.unusedAddress(front, vip).IsValid()}
+	n := entrance{front: front, ifname: front, client: e.clientOn(front, block, vip), held: e.hasAddress(vip)}
+	if n.client.IsValid() {
+		n.ownNetwork = e.unusedAddress(front, vip).IsValid()
+		return n
 	}
 	standIns := []string{block.Interface}
 	if len(servers) > 0 { // the block's interface may be a heartbeat link without room for a client
@@ -46,10 +49,11 @@ func (e *examination) entranceOf(vip netip.Addr, servers []config.Real) entrance
 	for _, ifname := range standIns {
 		link, _ := e.Host.Link(ifname)
 		if client := e.clientOn(ifname, block, vip); client.IsValid() && carries(link) && !link.Loopback {
-			return entrance{front: front, ifname: ifname, client: client}
+			n.ifname, n.client = ifname, client
+			break
 		}
 	}
-	return entrance{front: front, ifname: front}
+	return n
 }
 
 // clientOn makes up a source address for test packets that arrive for vip on the interface ifname. The result is

@@ -40,6 +40,7 @@ type outerLayout struct {
 	own       string // an address of the node's own on that interface, if any
 	master    bool
 	gateway   bool // the default route leads through that interface
+	policy    bool // only the VIP's replies leave through that interface, by a routing rule
 	heartbeat bool // VRRP runs on a link that's too small for a test
 }
 
@@ -54,6 +55,7 @@ var (
 		"a master whose VIP is a /32": {vip: "203.0.113.100/32", master: true, gateway: true},
 		"a master on a /29":           {vip: "203.0.113.100/29", master: true, gateway: true},
 		"a backup with a routed /32":  {vip: "203.0.113.100/32", own: "203.0.113.2/32", gateway: true},
+		"a master with a rule":        {vip: "203.0.113.100/32", master: true, policy: true},
 	}
 	standInLayouts = map[string]outerLayout{
 		"a backup without an address": outerBackup,
@@ -73,10 +75,18 @@ func (l outerLayout) host(t *testing.T, mode string) *ward {
 	if l.master {
 		w.addAddress("outer", l.vip)
 	}
-	if l.gateway {
+	if l.gateway || l.policy {
 		w.changeLink("outer", func(link netlink.Link) error {
 			route := netlink.Route{LinkIndex: link.Attrs().Index, Gw: net.IPv4(203, 0, 113, 1)}
 			route.SetFlag(netlink.FLAG_ONLINK)
+			if l.policy {
+				rule := netlink.NewRule()
+				rule.Src, rule.Table = netlink.NewIPNet(outerWeb.Addr().AsSlice()), 100
+				route.Table = rule.Table
+				if err := netlink.RuleAdd(rule); err != nil {
+					return err
+				}
+			}
 			return netlink.RouteReplace(&route)
 		})
 	}
@@ -122,6 +132,9 @@ func TestPortIsOnlyJudgedByRulesThatApplyToItsClients(t *testing.T) {
 		"open for the clients only":   {"iifname outer " + letWeb, Open, Doubtful},
 		"closed for the clients only": {"iifname != outer " + letWeb, Closed, Doubtful},
 		"closed everywhere":           {"iif lo accept\n", Closed, Closed},
+		"open by the strong host rule": {
+			"fib daddr . iif type != local drop\nfib saddr . iif oif != outer drop\n" + letWeb, Open, Doubtful,
+		},
 	}
 	for name, c := range tests {
 		check := func(layouts map[string]outerLayout, want ClientPortState) {
@@ -130,7 +143,14 @@ func TestPortIsOnlyJudgedByRulesThatApplyToItsClients(t *testing.T) {
 					t.Parallel()
 					w := layout.host(t, "dr")
 					w.nft(dropInputExcept(c.rule))
-					ports := w.inspect().Ports["edge"]
+					found, want := w.inspect(), want
+					if _, standsIn := standInLayouts[host]; standsIn && layout.master {
+						want = Doubtful
+					}
+					if outage := len(found.ClientPorts) > 0; outage != (want == Closed && layout.master) {
+						t.Errorf("the blocked listeners are %+v, want state %d", found.ClientPorts, want)
+					}
+					ports := found.Ports["edge"]
 					open, closed := len(ports.Open) > 0, len(ports.Closed) > 0
 					if open != (want == Open) || closed != (want == Closed) || ports.Incomplete != (want == Doubtful) {
 						t.Errorf("got %+v, want state %d", ports, want)

@@ -131,7 +131,7 @@ func (e *examination) drops() {
 		// reportTrackedServers and reportTakeoverStalls report their own drops.
 		case o.ofTrackedServer(), o.packetTrace.Arrived(), o.stage == stageResuming:
 			continue
-		case o.dependsOnFront(): // reportUntested has a note for all of these
+		case o.doubtfulDrop(): // reportUntested has a note for all of these
 			continue
 		case !dropped && o.stage == stageReplying:
 			e.unforwarded(o.test)
@@ -182,7 +182,7 @@ func (e *examination) drops() {
 // the IPVS entries but not conntrack's, so the new master's firewall doesn't know these connections.
 func (e *examination) reportTakeoverStalls() {
 	dropped := slicesx.Filter(e.outcomes().real, func(o outcome) bool {
-		return o.stage == stageResuming && o.dropped() && !o.dependsOnFront()
+		return o.stage == stageResuming && o.dropped() && !o.doubtfulDrop()
 	})
 	if len(dropped) == 0 {
 		return

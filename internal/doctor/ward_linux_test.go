@@ -267,8 +267,9 @@ func (w *ward) examine() []Finding {
 	in := Input{Config: w.cfg, Warnings: w.warnings, Status: w.status}
 	w.ns.Do(w.t, func() {
 		in.Host = facts.Read(w.t.Context(), facts.Wants{
-			WaysTo: append(Destinations(w.cfg), netip.MustParseAddr("192.0.2.11"), netip.MustParseAddr("2001:db8::11")),
-			Files:  w.files,
+			Ways: append(Destinations(w.cfg),
+				facts.Way{To: netip.MustParseAddr("192.0.2.11")}, facts.Way{To: netip.MustParseAddr("2001:db8::11")}),
+			Files: w.files,
 		})
 		if w.kernel == nil {
 			return

@@ -35,7 +35,7 @@ type Segment struct {
 // Listen spends a few seconds listening for VRRP adverts, asking who has the VIPs, and testing this host's firewall.
 // With ownAdverts, it also hears the adverts that this host sends.
 func Listen(ctx context.Context, cfg *config.Config, ownAdverts bool) Segment {
-	wants := facts.Wants{WaysTo: doctor.Destinations(cfg)}
+	wants := facts.Wants{Ways: doctor.Destinations(cfg)}
 	in := doctor.Input{Config: cfg, Host: facts.Read(ctx, wants)}
 	look := facts.Look{For: listenFor, OwnAdverts: ownAdverts, Packets: doctor.Look(in).Packets}
 	for _, v := range cfg.VRRP {

@@ -20,7 +20,7 @@ type Host struct {
 	Addresses []Address
 	// Routes are the default routes of the main table, the preferred one first.
 	Routes []netif.Route
-	// Ways maps each address in Wants.WaysTo to the route that the kernel chooses for it, as "ip route get" shows it.
+	// Ways maps each destination in Wants.Ways to the route that the kernel chooses for it, as "ip route get" shows it.
 	// Unreachable addresses are omitted.
 	Ways map[netip.Addr]netif.Route
 	// Replies maps each of this host's addresses, except loopback and link-local ones, to the routes that replies from
@@ -63,9 +63,13 @@ func BridgeFilterPath(ipv6 bool) string {
 	return "net/bridge/bridge-nf-call-iptables"
 }
 
+// Way is a route to look up. If this host has the address From, the route is that of a packet from there, so that
+// routing rules for a VIP apply.
+type Way struct{ From, To netip.Addr }
+
 // Wants holds the options for Read.
 type Wants struct {
-	WaysTo []netip.Addr // the addresses whose routes to look up for Host.Ways
+	Ways []Way // the routes to look up for Host.Ways
 	// Files is the root file system in which Read looks for systemd-networkd's files. Nil means the host's own.
 	Files fs.FS
 }

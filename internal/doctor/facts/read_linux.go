@@ -38,7 +38,7 @@ func Read(ctx context.Context, want Wants) *Host {
 		h.Routes, err = netif.DefaultRoutes(ctx)
 		return err
 	})
-	h.readRoutes(ctx, want.WaysTo)
+	h.readRoutes(ctx, want.Ways)
 	h.try("the routes of replies", func() error { return h.readReplies(ctx) })
 	h.try("the neighbour table", func() error { return h.readNeighbours(ctx) })
 	h.try("kernel parameters", h.readSysctls)
@@ -75,8 +75,8 @@ func Read(ctx context.Context, want Wants) *Host {
 //
 // It always lists the firewall's tables. If there's an nftables table or protocols isn't empty, it adds the interfaces,
 // the addresses and the listening sockets for those protocols. If there's an nftables table, it also reads the
-// conntrack parameters and the routes to the addresses that destinations returns.
-func ReadClientPorts(ctx context.Context, protocols []string, destinations func() []netip.Addr) *Host {
+// conntrack parameters and the routes that destinations returns.
+func ReadClientPorts(ctx context.Context, protocols []string, destinations func() []Way) *Host {
 	h := &Host{}
 	h.try(theFirewall, func() (err error) {
 		h.Firewall, err = firewall.ReadTables()
@@ -109,12 +109,15 @@ func (h *Host) try(what string, read func() error) {
 	}
 }
 
-// readRoutes fills h.Ways with the route to each address, leaving out the unreachable ones.
-func (h *Host) readRoutes(ctx context.Context, to []netip.Addr) {
-	h.Ways = make(map[netip.Addr]netif.Route, len(to))
-	for _, addr := range to {
-		if route, err := netif.RouteTo(ctx, addr, netip.Addr{}); err == nil {
-			h.Ways[addr] = route
+// readRoutes fills h.Ways, leaving out the unreachable destinations. h.Addresses must have been read.
+func (h *Host) readRoutes(ctx context.Context, ways []Way) {
+	h.Ways = make(map[netip.Addr]netif.Route, len(ways))
+	for _, way := range ways {
+		if way.From.IsValid() && len(h.Has(way.From)) == 0 {
+			way.From = netip.Addr{}
+		}
+		if route, err := netif.RouteTo(ctx, way.To, way.From); err == nil {
+			h.Ways[way.To] = route
 		}
 	}
 }

@@ -5,7 +5,6 @@ package facts
 import (
 	"context"
 	"errors"
-	"net/netip"
 
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -17,7 +16,7 @@ func Read(context.Context, Wants) *Host {
 }
 
 // ReadClientPorts reports everything as unknown, because it needs Linux.
-func ReadClientPorts(ctx context.Context, _ []string, _ func() []netip.Addr) *Host {
+func ReadClientPorts(ctx context.Context, _ []string, _ func() []Way) *Host {
 	return Read(ctx, Wants{})
 }
 
