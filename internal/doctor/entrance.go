@@ -26,6 +26,9 @@ type entrance struct {
 // standsIn reports whether the test packets enter on a stand-in, an interface other than the one that real clients use.
 func (n entrance) standsIn() bool { return n.ifname != n.front }
 
+// standsInForNow reports whether the test packets enter on a stand-in only because this host doesn't have the VIP yet.
+func (n entrance) standsInForNow() bool { return n.standsIn() && !n.held && n.front != "" }
+
 // path returns the interface to name in a firewall rule for the real clients.
 func (n entrance) path() string {
 	return cmp.Or(n.front, n.ifname) // the daemon doesn't know where an anycast VIP's clients arrive

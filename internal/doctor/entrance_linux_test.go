@@ -351,7 +351,7 @@ func TestARPIsNotTestedOnAnInterfaceWithoutIt(t *testing.T) {
 	}
 }
 
-// The need for tracking lasts until haldir stops, so a stand-in mustn't cause it while a link flaps.
+// A guessed need for tracking can last until haldir stops, so a stand-in mustn't cause it while a link flaps.
 func TestLinkThatIsDownGetsNoStandIn(t *testing.T) {
 	testenv.HostOnly(t)
 	w := outerLayout{vip: "203.0.113.100/24", own: "203.0.113.2/24"}.host(t, "nat")

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -31,6 +32,17 @@ func (e *examination) testedAllClients() bool {
 }
 
 func (t test) usesStandIn() bool { return t.entrance.standsIn() }
+
+// standIns returns the VIPs that are tested on a stand-in.
+func (e *examination) standIns() map[netip.Addr]bool {
+	vips := make(map[netip.Addr]bool)
+	for r, first := range e.outcomes().opening {
+		if first.usesStandIn() {
+			vips[r.to.Addr()] = true
+		}
+	}
+	return vips
+}
 
 // repliesUntested reports whether s is a NAT service whose replies to r have to pass this host's firewall, and no test
 // has shown what the firewall does to them.

@@ -45,6 +45,7 @@ type testNode struct {
 	inspection   clientwatch.Inspection                      // of the firewall
 	inspector    func(*config.Config) clientwatch.Inspection // replaces inspection if it is not nil
 	needs        desired.Firewall                            // of a configuration that is not in use yet
+	findNeeds    func(*config.Config) desired.Firewall       // replaces needs if it is not nil
 	needsDelay   time.Duration                               // how long it takes to find them
 	testFirewall func(ctx context.Context, running, next *config.Config) (config.Diagnostics, []string)
 
@@ -268,8 +269,11 @@ func (n *testNode) startDirector() {
 		},
 		Post:    func(context.Context, string, []byte) error { return applytest.ErrTest },
 		Inspect: n.inspect,
-		FirewallNeeds: func(context.Context, *config.Config) desired.Firewall {
+		FirewallNeeds: func(_ context.Context, c *config.Config) desired.Firewall {
 			time.Sleep(n.needsDelay)
+			if n.findNeeds != nil {
+				return n.findNeeds(c)
+			}
 			return n.needs
 		},
 		TestFirewall: func(ctx context.Context, running, next *config.Config) (config.Diagnostics, []string) {

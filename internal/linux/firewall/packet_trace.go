@@ -21,3 +21,13 @@ type PacketTrace struct {
 	// ByInterface is the same for rules that tell interfaces apart, other than loopback.
 	ByInterface bool
 }
+
+// Basis says what a conclusion from test packets rests on, and so what it may overrule.
+type Basis uint8
+
+// The possible values of Basis.
+const (
+	NoBasis       Basis = iota // the test can't overrule anything
+	StandIn                    // it's a guess, because another interface stood in for the one that clients use
+	RealInterface              // the packets used the same interface as clients do
+)
