@@ -30,6 +30,8 @@ func (e *examination) admissionOf(r request) admission {
 		return doubt("the rules of the firewall cannot be read")
 	case len(e.Host.Firewall.NFT) == 0, traced && o.passes():
 		return admission{state: Open}
+	case traced && o.dropped() && o.ofTrackedServer() && e.isRedirectTarget(r.protocol, r.to.Port()):
+		return doubt(redirectDoubt(r.to.Port()))
 	case traced && o.stops():
 		by, _ := o.packetTrace.Dropped()
 		return admission{state: Closed, what: o.what, evidence: by.String(), remedy: o.acceptCommand()}

@@ -191,6 +191,7 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 		// Calculate the generation instead of reading it again, which would hide changes that others made meanwhile.
 		s.Generation = after + session.Removals()
 		rules, readErr := firewall.ReadRules(ctx)
+		s.Redirects = rules.Redirects()
 		for _, t := range traces {
 			s.PacketTraces = append(s.PacketTraces, rules.PacketTrace(t))
 		}

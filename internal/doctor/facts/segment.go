@@ -39,8 +39,10 @@ type Segment struct {
 	// PacketTraces holds the paths that packets took through the firewall, both test packets and real traffic between
 	// the nodes.
 	PacketTraces []firewall.PacketTrace
-	Untraced     string // why some or all PacketTraces are missing; empty if the test ran fully
-	Unknown      []Unknown
+	// Redirects holds the destinations of the NAT rules that change a packet's port.
+	Redirects map[firewall.Redirect]bool
+	Untraced  string // why some or all PacketTraces are missing; empty if the test ran fully
+	Unknown   []Unknown
 }
 
 // Question is an address to probe for with ARP or neighbor discovery, and the interface to send the probe on.

@@ -1,6 +1,10 @@
 package firewall
 
-import "github.com/haldir-lb/haldir/internal/linux/nftrace"
+import (
+	"net/netip"
+
+	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+)
 
 // Tables are the tables that can drop packets.
 type Tables struct {
@@ -20,6 +24,12 @@ type PacketTrace struct {
 	BySource, ByDestination bool
 	// ByInterface is the same for rules that tell interfaces apart, other than loopback.
 	ByInterface bool
+}
+
+// Redirect is the new destination that a NAT rule gives to packets.
+type Redirect struct {
+	Address netip.Addr // invalid if the rule doesn't name one
+	Port    uint16
 }
 
 // Basis says what a conclusion from test packets rests on, and so what it may overrule.
