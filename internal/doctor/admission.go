@@ -163,24 +163,26 @@ func (e *examination) isSideAddress(vip netip.Addr) bool {
 // holds. The daemon watches them for connections to learn which ports clients use.
 type Listening struct {
 	All []netip.AddrPort
-	// Tracked is the subset of All that a non-HTTP tracker checks, if something also listens on another port that's 80
-	// or 443. Only a client's connection can tell such a port apart from one that's meant for health checks.
+	// Tracked is the subset of All where a single connection counts. That's a tracked port if it's the only one, or if
+	// its tracker doesn't use HTTP and something also listens on 80 or 443. Only a client's connection can tell the
+	// latter apart from a port that's meant for health checks.
 	Tracked []netip.AddrPort
 }
 
 // listeningByBlock returns, by block name, where TCP servers listen on the VIPs that this host holds. It leaves out a
-// block whose only listening port is the tracked one.
+// block whose only listening port is the tracked one, unless it matters which VIP its clients use.
 func (e *examination) listeningByBlock() map[string]Listening {
 	byBlock := make(map[string]Listening)
 	for _, v := range e.blocks() {
 		for _, s := range trackedServers(e.Config, v) {
 			tracked, others := e.listenedRequests(v, s)
-			if s.protocol != "tcp" || len(others) == 0 {
+			onlyPort := len(others) == 0
+			if s.protocol != "tcp" || (onlyPort && !e.mayDifferByInterface(e.decisive(tracked))) {
 				continue
 			}
 			l := byBlock[v.Name]
 			l.All = e.includeHeld(l.All, slices.Concat(tracked, others))
-			if !s.asksHTTP && slices.ContainsFunc(others, request.isForWeb) {
+			if onlyPort || (!s.asksHTTP && slices.ContainsFunc(others, request.isForWeb)) {
 				l.Tracked = e.includeHeld(l.Tracked, tracked)
 			}
 			byBlock[v.Name] = l

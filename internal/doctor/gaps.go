@@ -55,15 +55,45 @@ func (e *examination) vipGap(v config.VRRP, s trackedServer) (gap Gap, found boo
 }
 
 // closedAtOneVIP takes the requests for one port on several VIPs, and returns one that the firewall drops although
-// another may pass. It ignores a closed gateway address in "also" (see decisive), and leaves it to familyGap to compare
-// IPv4 with IPv6.
+// another may pass. It ignores a closed gateway address (see decisive and clientsGoElsewhere), and leaves it to
+// familyGap to compare IPv4 with IPv6.
 func (e *examination) closedAtOneVIP(requests []request) (closed request, found bool) {
 	passing := slicesx.Filter(requests, e.isAdmitted(Open, Doubtful))
 	return slicesx.Find(e.decisive(requests), func(r request) bool {
 		competes := func(other request) bool {
 			return other.to.Addr().Is4() == r.to.Addr().Is4() || e.isSideAddress(other.to.Addr())
 		}
-		return e.admissionOf(r).state == Closed && slices.ContainsFunc(passing, competes)
+		return e.admissionOf(r).state == Closed && slices.ContainsFunc(passing, competes) &&
+			!e.clientsGoElsewhere(r, passing)
+	})
+}
+
+// clientsGoElsewhere reports whether the daemon can assume that a TCP port is closed on purpose on one VIP. passing
+// holds the port's requests that may get through on the other VIPs. That's the case if the port is closed on that VIP's
+// whole interface and has never had a client there, but has had one on a VIP that isn't in "also". A backup sees no
+// clients, so it leaves that question to the master.
+func (e *examination) clientsGoElsewhere(closed request, passing []request) bool {
+	if !e.onlyClientPorts || closed.protocol != "tcp" || e.Reached[closed.to] {
+		return false
+	}
+	sameFront := func(r request) bool { return e.frontOfRequest(r) == e.frontOfRequest(closed) }
+	hasClients := func(r request) bool {
+		vip := r.to.Addr()
+		return !e.isSideAddress(vip) && (e.Reached[r.to] || !e.hasAddress(vip))
+	}
+	return !slices.ContainsFunc(passing, sameFront) && slices.ContainsFunc(passing, hasClients)
+}
+
+// frontOfRequest returns the interface on which r arrives.
+func (e *examination) frontOfRequest(r request) string {
+	block, _ := e.blockOf(r.to.Addr())
+	return e.frontOf(block, r.to.Addr())
+}
+
+// mayDifferByInterface reports whether this host has a firewall, and the requests arrive on several interfaces.
+func (e *examination) mayDifferByInterface(requests []request) bool {
+	return e.hasFirewall() && slices.ContainsFunc(requests, func(r request) bool {
+		return e.frontOfRequest(r) != e.frontOfRequest(requests[0])
 	})
 }
 

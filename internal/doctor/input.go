@@ -26,6 +26,8 @@ type Input struct {
 	Status *api.Status
 	// Segment holds the results of the network probes and the firewall test, or nil if neither was run.
 	Segment *facts.Segment
+	// Reached holds the VIPs and TCP ports to which the daemon has seen a client connect. Only Inspect uses it.
+	Reached map[netip.AddrPort]bool
 }
 
 // examination is the state of one run of the doctor: the input, the roles that this host has according to the config,

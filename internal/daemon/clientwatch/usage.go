@@ -29,6 +29,9 @@ const (
 type usage struct {
 	// seen holds when we last saw a connection, by block name and then by port, as in "80/tcp".
 	seen map[string]map[string]time.Time
+	// reached holds the endpoints that have ever had a client. It doesn't expire, because which VIP clients use is
+	// still known on a quiet night.
+	reached map[netip.AddrPort]bool
 	// nextRead and nextWatch are the earliest times to list the open connections and to watch for short ones again.
 	nextRead, nextWatch time.Time
 	endWatch            tcpconn.EndWatch // nil unless we're watching for short connections
@@ -40,9 +43,13 @@ func (u *usage) read(ctx context.Context, now time.Time, listening map[string]do
 	needed := neededConnections(listening)
 	all := slices.Collect(maps.Keys(needed))
 	used := slices.Concat(u.readShort(now, needed), u.readOpen(ctx, now, all))
+	if u.reached == nil {
+		u.reached = make(map[netip.AddrPort]bool)
+	}
 	for block, l := range listening {
 		for _, at := range l.All {
 			if slices.Contains(used, at) {
+				u.reached[at] = true
 				u.record(now, block, doctor.PortName(at.Port(), "tcp"))
 			}
 		}
