@@ -30,8 +30,6 @@ func (e *examination) admissionOf(r request) admission {
 		return doubt("the rules of the firewall cannot be read")
 	case len(e.Host.Firewall.NFT) == 0, traced && o.passes():
 		return admission{state: Open}
-	case traced && o.dropped() && o.ofTrackedServer() && e.isRedirectTarget(r.protocol, r.to.Port()):
-		return doubt(redirectDoubt(r.to.Port()))
 	case traced && o.stops():
 		by, _ := o.packetTrace.Dropped()
 		return admission{state: Closed, what: o.what, evidence: by.String(), remedy: o.acceptCommand()}
@@ -63,6 +61,8 @@ type Ports struct {
 	// Used lists the ports on which this host has recently had connections to a VIP. Inspect leaves it empty, and the
 	// daemon fills it in with AddUsed.
 	Used []string
+	// Reached lists those of Listening.Alternatives that have had a client, on any node. The daemon fills it in too.
+	Reached []string
 	// Incomplete is set if the firewall test was inconclusive for any port.
 	Incomplete bool
 	// Doubt says why the firewall test was inconclusive for one of the block's services. It's empty if every service
@@ -86,6 +86,14 @@ func (p Ports) AllClosed() bool { return len(p.Closed) > 0 && len(p.Open) == 0 &
 func (p *Ports) AddUsed(port string) {
 	if len(p.Used) < maxPorts {
 		p.Used = slicesx.Include(p.Used, port)
+	}
+}
+
+// AddReached adds a VIP and port to Reached, unless that list is full.
+func (p *Ports) AddReached(at netip.AddrPort) {
+	const maxReached = 4 // these are longer than ports
+	if len(p.Reached) < maxReached {
+		p.Reached = slicesx.Include(p.Reached, at.String())
 	}
 }
 
@@ -113,7 +121,7 @@ func (e *examination) portsByBlock() map[string]Ports {
 		for _, s := range trackedServers(e.Config, v) {
 			p := all[v.Name]
 			tracked, others := e.listenedRequests(v, s)
-			for _, r := range e.compared(slices.Concat(tracked, others)) {
+			for _, r := range e.compared(slices.Concat(tracked, others, e.redirectedRequests(v, s))) {
 				p.add(r, e.admissionOf(r).state)
 			}
 			all[v.Name] = p
@@ -163,10 +171,13 @@ func (e *examination) isSideAddress(vip netip.Addr) bool {
 // holds. The daemon watches them for connections to learn which ports clients use.
 type Listening struct {
 	All []netip.AddrPort
-	// Tracked is the subset of All where a single connection counts. That's a tracked port if it's the only one, or if
-	// its tracker doesn't use HTTP and something also listens on 80 or 443. Only a client's connection can tell the
-	// latter apart from a port that's meant for health checks.
+	// Tracked is the subset of All where a single connection counts. That's a tracked port if its tracker doesn't use
+	// HTTP and something also listens on 80 or 443, because only a client's connection can tell it apart from a port
+	// for health checks. It's also a public address among the Alternatives, if there's no other port.
 	Tracked []netip.AddrPort
+	// Alternatives lists a tracked port on each VIP, held or not, if the firewall may close it on some interfaces only.
+	// It then matters which of them clients use; see Input.Reached.
+	Alternatives []netip.AddrPort
 }
 
 // listeningByBlock returns, by block name, where TCP servers listen on the VIPs that this host holds. It leaves out a
@@ -176,14 +187,20 @@ func (e *examination) listeningByBlock() map[string]Listening {
 	for _, v := range e.blocks() {
 		for _, s := range trackedServers(e.Config, v) {
 			tracked, others := e.listenedRequests(v, s)
-			onlyPort := len(others) == 0
-			if s.protocol != "tcp" || (onlyPort && !e.mayDifferByInterface(e.decisive(tracked))) {
+			hasAlternatives := e.mayDifferByInterface(e.decisive(tracked))
+			if s.protocol != "tcp" || (len(others) == 0 && !hasAlternatives) {
 				continue
 			}
 			l := byBlock[v.Name]
 			l.All = e.includeHeld(l.All, slices.Concat(tracked, others))
-			if onlyPort || (!s.asksHTTP && slices.ContainsFunc(others, request.isForWeb)) {
+			switch {
+			case len(others) == 0:
+				l.Tracked = e.includeHeld(l.Tracked, slicesx.Filter(tracked, request.isPublic))
+			case !s.asksHTTP && slices.ContainsFunc(others, request.isForWeb):
 				l.Tracked = e.includeHeld(l.Tracked, tracked)
+			}
+			if hasAlternatives {
+				l.Alternatives = append(l.Alternatives, slicesx.Map(tracked, func(r request) netip.AddrPort { return r.to })...)
 			}
 			byBlock[v.Name] = l
 		}

@@ -319,19 +319,6 @@ func TestNodesWithTheSameFirewallReportTheSamePorts(t *testing.T) {
 	}
 }
 
-// A backup sees no clients, so it could never learn that the port is closed on purpose.
-func TestOnlyTheMasterWarnsOfAPortThatIsClosedOnOneInterface(t *testing.T) {
-	testenv.HostOnly(t)
-	for _, isMaster := range []bool{false, true} {
-		w := outerLayout{vip: outerBackup.vip, own: "203.0.113.2/24", master: isMaster}.host(t, "dr")
-		proxy("iifname outer "+letWeb, "0.0.0.0:80")(w)
-		w.cfg = loadConfig(t, "d1", strings.Replace(trackerText, "2001:db8::100/64", outerBackup.vip+" dev outer", 1))
-		if gaps := w.inspect().Gaps; (len(gaps) > 0) != isMaster {
-			t.Errorf("as master: %v, got %+v", isMaster, gaps)
-		}
-	}
-}
-
 func TestUDPServerIsStillTriedIfAnotherVIPIsInDoubt(t *testing.T) {
 	testenv.HostOnly(t)
 	w := outerBackup.host(t, "dr")

@@ -41,7 +41,7 @@ func (e *examination) vipGap(v config.VRRP, s trackedServer) (gap Gap, found boo
 	tracked, others := e.listenedRequests(v, s)
 	r, found := e.closedAtOneVIP(tracked)
 	onSameVIP := slicesx.Filter(others, func(other request) bool { return other.to.Addr() == r.to.Addr() })
-	if !found || e.mayBeForMonitoring(v, s, onSameVIP) {
+	if !found || len(e.clientsElsewhere(r, tracked)) > 0 || e.mayBeForMonitoring(v, s, onSameVIP) {
 		return Gap{}, false
 	}
 	closed := e.admissionOf(r)
@@ -55,34 +55,47 @@ func (e *examination) vipGap(v config.VRRP, s trackedServer) (gap Gap, found boo
 }
 
 // closedAtOneVIP takes the requests for one port on several VIPs, and returns one that the firewall drops although
-// another may pass. It ignores a closed gateway address (see decisive and clientsGoElsewhere), and leaves it to
-// familyGap to compare IPv4 with IPv6.
+// another may pass. It prefers one that doesn't seem to be closed on purpose. It ignores a closed gateway address in
+// "also" (see decisive), and leaves it to familyGap to compare IPv4 with IPv6.
 func (e *examination) closedAtOneVIP(requests []request) (closed request, found bool) {
 	passing := slicesx.Filter(requests, e.isAdmitted(Open, Doubtful))
-	return slicesx.Find(e.decisive(requests), func(r request) bool {
+	all := slicesx.Filter(e.decisive(requests), func(r request) bool {
 		competes := func(other request) bool {
 			return other.to.Addr().Is4() == r.to.Addr().Is4() || e.isSideAddress(other.to.Addr())
 		}
-		return e.admissionOf(r).state == Closed && slices.ContainsFunc(passing, competes) &&
-			!e.clientsGoElsewhere(r, passing)
+		return e.admissionOf(r).state == Closed && slices.ContainsFunc(passing, competes)
 	})
+	if len(all) == 0 {
+		return request{}, false
+	}
+	excuses := func(r request) int {
+		if e.isClosedInside(r, requests) {
+			return 2
+		}
+		return min(1, len(e.clientsElsewhere(r, requests)))
+	}
+	return slices.MinFunc(all, func(a, b request) int { return excuses(a) - excuses(b) }), true
 }
 
-// clientsGoElsewhere reports whether the daemon can assume that a TCP port is closed on purpose on one VIP. passing
-// holds the port's requests that may get through on the other VIPs. That's the case if the port is closed on that VIP's
-// whole interface and has never had a client there, but has had one on a VIP that isn't in "also". A backup sees no
-// clients, so it leaves that question to the master.
-func (e *examination) clientsGoElsewhere(closed request, passing []request) bool {
-	if !e.onlyClientPorts || closed.protocol != "tcp" || e.Reached[closed.to] {
-		return false
-	}
+// clientsElsewhere returns the evidence that a port is closed on purpose on one VIP: those of the port's requests that
+// have had clients and may still get through, except at an "also" address. There's none if the closed VIP has had
+// clients itself, or if the port is open on another VIP of its interface.
+func (e *examination) clientsElsewhere(closed request, requests []request) []request {
+	passing := slicesx.Filter(requests, e.isAdmitted(Open, Doubtful))
 	sameFront := func(r request) bool { return e.frontOfRequest(r) == e.frontOfRequest(closed) }
-	hasClients := func(r request) bool {
-		vip := r.to.Addr()
-		return !e.isSideAddress(vip) && (e.Reached[r.to] || !e.hasAddress(vip))
+	if closed.protocol != "tcp" || e.Reached[closed.to] || slices.ContainsFunc(passing, sameFront) {
+		return nil
 	}
-	return !slices.ContainsFunc(passing, sameFront) && slices.ContainsFunc(passing, hasClients)
+	return slicesx.Filter(passing, func(r request) bool { return e.Reached[r.to] && !e.isSideAddress(r.to.Addr()) })
 }
+
+// isClosedInside reports whether a port is closed on purpose on a private address, and its clients use a public one.
+// Anywhere else, the clients that we see could be a few inner hosts, while the ones that matter are turned away.
+func (e *examination) isClosedInside(closed request, requests []request) bool {
+	return !closed.isPublic() && slices.ContainsFunc(e.clientsElsewhere(closed, requests), request.isPublic)
+}
+
+func (r request) isPublic() bool { return !r.to.Addr().IsPrivate() }
 
 // frontOfRequest returns the interface on which r arrives.
 func (e *examination) frontOfRequest(r request) string {

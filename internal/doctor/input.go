@@ -26,7 +26,7 @@ type Input struct {
 	Status *api.Status
 	// Segment holds the results of the network probes and the firewall test, or nil if neither was run.
 	Segment *facts.Segment
-	// Reached holds the VIPs and TCP ports to which the daemon has seen a client connect. Only Inspect uses it.
+	// Reached holds the VIPs and TCP ports to which any node has seen a client connect. Only Inspect uses it.
 	Reached map[netip.AddrPort]bool
 }
 

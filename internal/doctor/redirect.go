@@ -1,41 +1,70 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
 
-	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// isRedirectTarget reports whether a NAT rule sends packets to a socket that listens on this port. Its clients may then
-// connect to another port, and get through although this one is closed or has no socket on the VIP.
-func (e *examination) isRedirectTarget(protocol string, port uint16) bool {
-	if e.Segment == nil {
-		return false
-	}
-	for to := range e.Segment.Redirects {
-		if to.Port == port && e.receivesRedirect(protocol, netip.AddrPortFrom(to.Address, port)) {
-			return true
+// maxRedirects caps how many redirected ports are tested for one tracked server.
+const maxRedirects = 4
+
+// redirectsTo returns the NAT rules that may send the clients of another port to the tracked server s.
+func (e *examination) redirectsTo(s trackedServer) []firewall.Redirect {
+	return slicesx.Filter(e.Host.Redirects, func(r firewall.Redirect) bool {
+		toPort := r.Port == s.at.Port() || r.Port == 0
+		return toPort && r.From != s.at.Port() && (!r.Address.IsValid() || e.isLocal(r.Address))
+	})
+}
+
+// isLocal reports whether this host has an address, or will as master.
+func (e *examination) isLocal(addr netip.Addr) bool {
+	_, isVIP := e.blockOf(addr)
+	return isVIP || addr.IsLoopback() || e.hasAddress(addr)
+}
+
+// redirectCandidates returns the VIPs and ports whose clients a NAT rule may send to s.
+func (e *examination) redirectCandidates(v config.VRRP, s trackedServer) (all []request) {
+	var ports []uint16
+	for _, r := range e.redirectsTo(s) {
+		if len(ports) < maxRedirects {
+			ports = slicesx.Include(ports, r.From)
 		}
 	}
-	return false
-}
-
-// receivesRedirect reports whether a socket on this host gets the packets that are redirected to an address and port.
-// An invalid address stands for that of the interface on which they arrive.
-func (e *examination) receivesRedirect(protocol string, to netip.AddrPort) bool {
-	if !to.Addr().IsValid() {
-		return slices.ContainsFunc(e.Host.Listeners, func(l facts.Listener) bool {
-			return l.Protocol == protocol && l.At.Port() == to.Port() && !l.At.Addr().IsLoopback()
-		})
+	for _, port := range ports {
+		for _, vip := range e.clientAddresses(v) {
+			all = append(all, request{protocol: s.protocol, to: netip.AddrPortFrom(vip, port)})
+		}
 	}
-	_, isVIP := e.blockOf(to.Addr())
-	isLocal := isVIP || to.Addr().IsLoopback() || e.hasAddress(to.Addr())
-	return isLocal && e.listens(protocol, to)
+	return all[:min(len(all), maxRequests)]
 }
 
-// redirectDoubt explains why we can't tell whether clients reach a port for which isRedirectTarget is true.
-func redirectDoubt(port uint16) string {
-	return fmt.Sprintf("a NAT rule redirects clients to port %d, and the firewall test doesn't cover that", port)
+// redirectedRequests returns the candidates whose test packet was in fact sent on to a socket of s.
+func (e *examination) redirectedRequests(v config.VRRP, s trackedServer) []request {
+	return slicesx.Filter(e.redirectCandidates(v, s), func(r request) bool {
+		o := e.outcomes().opening[r]
+		addr := cmp.Or(o.packetTrace.TranslatedTo, o.packet.Destination.Addr())
+		to := netip.AddrPortFrom(addr, o.packetTrace.TranslatedPort)
+		return to.Port() == s.at.Port() && e.isLocal(addr) && e.listens(s.protocol, to)
+	})
+}
+
+// judgeRedirects returns the result for a tracked server that clients can't reach on its own port, if they may get
+// there through a redirect. That's only Open if no client would use the server's own port, which isn't so for a web port.
+func (e *examination) judgeRedirects(v config.VRRP, s trackedServer) (result ClientPort, found bool) {
+	redirected := e.decisive(e.redirectedRequests(v, s))
+	open := slicesx.Filter(redirected, e.isAdmitted(Open))
+	if len(open) > 0 && len(open) == len(redirected) && !slices.Contains(webPorts, s.at.Port()) {
+		what := fmt.Sprintf("a server listened on port %d, to which %s is redirected", s.at.Port(), open[0].to)
+		return ClientPort{State: Open, What: what}, true
+	}
+	forCertainClients := func(r firewall.Redirect) bool { return r.BySource && r.Port != 0 }
+	found = slices.ContainsFunc(redirected, e.isAdmitted(Open, Doubtful)) ||
+		(len(redirected) == 0 && slices.ContainsFunc(e.redirectsTo(s), forCertainClients))
+	return ClientPort{State: Doubtful, What: fmt.Sprintf("they can only reach port %d by a redirect", s.at.Port())}, found
 }

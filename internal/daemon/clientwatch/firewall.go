@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -26,17 +27,42 @@ const maxPostponed = 10
 // firewallTest caches the result of sending test packets through this host's firewall, and decides when to send them
 // again.
 type firewallTest struct {
-	packets   []nftrace.Packet // the packets that result is about
-	result    *facts.Segment   // nil before the first test
-	at        time.Time        // when result was obtained
-	pause     time.Duration    // the minimum delay before testing the same packets again
-	retry     time.Duration    // the minimum delay before repeating an incomplete test under the same rules
-	postponed int              // how many tests in a row have found another process testing
+	packets   []nftrace.Packet    // the packets that result is about
+	result    *facts.Segment      // nil before the first test
+	redirects []firewall.Redirect // as of the last complete test
+	at        time.Time           // when result was obtained
+	pause     time.Duration       // the minimum delay before testing the same packets again
+	retry     time.Duration       // the minimum delay before repeating an incomplete test under the same rules
+	postponed int                 // how many tests in a row have found another process testing
 
 	// noteFindings sets these from the last inspection.
 	stopsClients bool // a client port is closed, or the firewall drops the ends of connections
 	closed       int  // the number of closed ports
 	justClosed   bool // more ports are closed than in the inspection before
+}
+
+// test returns what the firewall does to the test packets for a host, or nil if there are none. Which packets those are
+// depends on the rules that redirect ports, which we only read during a test. So test sets in.Host.Redirects from the
+// last one, and runs another if they have changed.
+func (f *firewallTest) test(ctx context.Context, now time.Time, in doctor.Input) *facts.Segment {
+	in.Host.Redirects = f.redirects
+	packets := doctor.ClientPortPackets(in)
+	if len(packets) == 0 {
+		return nil
+	}
+	result := f.resultFor(ctx, now, packets)
+	if result.Untraced != "" {
+		return result
+	}
+	f.redirects = result.Redirects
+	if slices.Equal(in.Host.Redirects, f.redirects) {
+		return result
+	}
+	in.Host.Redirects = f.redirects
+	if again := doctor.ClientPortPackets(in); !slices.Equal(again, packets) {
+		return f.resultFor(ctx, now, again)
+	}
+	return result
 }
 
 // resultFor returns what the firewall does to the given test packets. It only sends them if a test is due, and

@@ -1,6 +1,7 @@
 package clientwatch
 
 import (
+	"net"
 	"net/netip"
 	"os/exec"
 	"slices"
@@ -21,6 +22,8 @@ type gateway struct {
 	inside *testenv.Netns
 	config *config.Config
 	now    time.Time
+	// elsewhere is where the other node has seen clients.
+	elsewhere []netip.AddrPort
 }
 
 // newGateway returns a gateway whose inner address is in the block's "also" setting, or else in "addresses".
@@ -61,32 +64,65 @@ func (g *gateway) openOnly(rule string) {
 	})
 }
 
-// want inspects the host until the firewall test has settled, and port 80 is either found open or has a warning. It
-// fails the test unless that's the expected one.
-func (g *gateway) want(when string, open bool) {
+// result is what the status says about the tracked port.
+type result string
+
+const (
+	serves    result = "open"
+	doubted   result = "in doubt"
+	warned    result = "a warning"
+	notServed result = "closed"
+)
+
+// want inspects the host until the firewall test is conclusive and confirmed, and compares the result.
+func (g *gateway) want(when string, want result) Inspection {
 	g.Helper()
 	var found Inspection
-	var isOpen, warns bool
-	testenv.Await(g, "a result "+when, func() bool {
+	inspect := func() bool {
 		g.now = g.now.Add(time.Hour)
-		g.node.Do(g, func() { found = g.inspector.Inspect(g.Context(), g.now, g.config) })
-		isOpen = slices.ContainsFunc(found.ClientPorts, func(p doctor.ClientPort) bool { return p.State == doctor.Open })
-		warns = len(found.Mistakes) > 0
-		return isOpen || warns
-	})
-	if isOpen != open || warns == open {
-		g.Errorf("%s: got %+v and the warnings %+v", when, found.ClientPorts, found.Mistakes)
+		g.node.Do(g, func() { found = g.inspector.Inspect(g.Context(), g.now, g.config, g.elsewhere...) })
+		return !found.Ports["edge"].Incomplete
 	}
+	testenv.Await(g, "the links to come up", inspect)
+	inspect()
+	got := map[doctor.ClientPortState]result{
+		doctor.Open: serves, doctor.Doubtful: doubted, doctor.Closed: notServed,
+	}[found.ClientPorts[0].State]
+	if len(found.Mistakes) > 0 {
+		got = warned
+	}
+	if got != want {
+		g.Errorf("%s: got %s, want %s: %+v", when, got, want, found.ClientPorts)
+	}
+	return found
 }
 
 func TestPortMayBeClosedOnTheVIPThatClientsDoNotUse(t *testing.T) {
 	g := newGateway(t, false)
 	g.openOnly("iifname eth0 accept")
-	g.want("before the first client", false)
+	g.want("before the first client", warned)
 	hangUp := g.connect(g.client, publicVIP)
-	g.want("with a client", true)
+	g.want("with a client", serves)
 	hangUp()
-	g.want("hours later", true)
+	if got := g.want("hours later", serves).Ports["edge"].Reached; !slices.Equal(got, []string{publicVIP}) {
+		t.Errorf("the other node is told of clients at %q", got)
+	}
+}
+
+func TestInnerClientsDoNotProveThatThePublicVIPMayBeClosed(t *testing.T) {
+	g := newGateway(t, false)
+	g.openOnly("iifname eth1 accept")
+	t.Cleanup(g.connect(g.inside, gatewayVIP))
+	g.want("with an inner client", doubted)
+}
+
+func TestOtherNodesClientsCount(t *testing.T) {
+	for rule, want := range map[string]result{"iifname eth0 accept": serves, "iifname eth1 accept": warned} {
+		g := newGateway(t, false)
+		g.elsewhere = []netip.AddrPort{netip.MustParseAddrPort(publicVIP)}
+		g.openOnly(rule)
+		g.want(rule, want)
+	}
 }
 
 func TestPortMustStayOpenOnAVIPThatHadClients(t *testing.T) {
@@ -94,17 +130,16 @@ func TestPortMustStayOpenOnAVIPThatHadClients(t *testing.T) {
 	g.openOnly("accept")
 	t.Cleanup(g.connect(g.client, publicVIP))
 	t.Cleanup(g.connect(g.inside, gatewayVIP))
-	g.want("while it's open everywhere", true)
+	g.want("while it's open everywhere", serves)
 	g.openOnly("iifname eth1 accept")
-	g.want("after the change", false)
+	g.want("after the change", warned)
 }
 
 func TestClientsOfAnAlsoAddressDoNotExcuseAClosedVIP(t *testing.T) {
 	g := newGateway(t, true)
 	g.openOnly("iifname eth1 accept")
 	t.Cleanup(g.connect(g.inside, gatewayVIP))
-	g.inspector.usage.reached = map[netip.AddrPort]bool{netip.MustParseAddrPort(gatewayVIP): true} // however it's known
-	g.want("with an inner client", false)
+	g.want("with an inner client", warned)
 }
 
 func TestClientsDoNotExcuseAClosedVIPOnTheirOwnInterface(t *testing.T) {
@@ -113,5 +148,22 @@ func TestClientsDoNotExcuseAClosedVIPOnTheirOwnInterface(t *testing.T) {
 	g.config.VRRP[0].Addresses = append(g.config.VRRP[0].Addresses, netip.MustParsePrefix("192.0.2.101/24"))
 	g.openOnly("ip daddr 192.0.2.100 accept")
 	t.Cleanup(g.connect(g.client, publicVIP))
-	g.want("with a client", false)
+	g.want("with a client", warned)
+}
+
+func TestRedirectIsTestedAsSoonAsItAppears(t *testing.T) {
+	g := newGateway(t, false)
+	g.config.VRRP[0].Track[0].Check.Port = 8080
+	testenv.Must(t, g.listeners[80].Close())
+	g.node.Do(t, func() {
+		var err error
+		g.listeners[80], err = net.Listen("tcp", ":8080")
+		testenv.Must(t, err)
+	})
+	defer g.listeners[80].Close()
+	g.openOnly("ct status dnat accept")
+	g.want("without the redirect", notServed)
+	g.openOnly("ct status dnat accept; }; chain n { type nat hook prerouting priority -100; tcp dport 80 redirect to :8080")
+	g.want("with it", serves)
+	g.connect(g.client, publicVIP)()
 }

@@ -29,8 +29,8 @@ const (
 type usage struct {
 	// seen holds when we last saw a connection, by block name and then by port, as in "80/tcp".
 	seen map[string]map[string]time.Time
-	// reached holds the endpoints that have ever had a client. It doesn't expire, because which VIP clients use is
-	// still known on a quiet night.
+	// reached holds those of doctor.Listening.Alternatives that have had a client, here or on another node. It doesn't
+	// expire, because which VIP clients use is still known on a quiet night.
 	reached map[netip.AddrPort]bool
 	// nextRead and nextWatch are the earliest times to list the open connections and to watch for short ones again.
 	nextRead, nextWatch time.Time
@@ -39,20 +39,45 @@ type usage struct {
 
 // read records which of the listening endpoints have open connections or have just had short ones. listening is
 // doctor.Inspection.Listening. It ignores errors, because without this evidence the config decides which ports matter.
-func (u *usage) read(ctx context.Context, now time.Time, listening map[string]doctor.Listening) {
+// It returns the endpoints that have clients.
+func (u *usage) read(ctx context.Context, now time.Time, listening map[string]doctor.Listening) []netip.AddrPort {
 	needed := neededConnections(listening)
 	all := slices.Collect(maps.Keys(needed))
 	used := slices.Concat(u.readShort(now, needed), u.readOpen(ctx, now, all))
-	if u.reached == nil {
-		u.reached = make(map[netip.AddrPort]bool)
-	}
 	for block, l := range listening {
 		for _, at := range l.All {
 			if slices.Contains(used, at) {
-				u.reached[at] = true
 				u.record(now, block, doctor.PortName(at.Port(), "tcp"))
 			}
 		}
+	}
+	return used
+}
+
+// noteReached remembers which of the endpoints with clients are among the alternatives, and reports whether any is new.
+func (u *usage) noteReached(listening map[string]doctor.Listening, withClients []netip.AddrPort) (news bool) {
+	if u.reached == nil {
+		u.reached = make(map[netip.AddrPort]bool)
+	}
+	for _, l := range listening {
+		for _, at := range l.Alternatives {
+			if !u.reached[at] && slices.Contains(withClients, at) {
+				u.reached[at], news = true, true
+			}
+		}
+	}
+	return news
+}
+
+// addReached fills in each block's reached endpoints in all.
+func (u *usage) addReached(all map[string]doctor.Ports, listening map[string]doctor.Listening) {
+	for block, p := range all {
+		for _, at := range listening[block].Alternatives {
+			if u.reached[at] {
+				p.AddReached(at)
+			}
+		}
+		all[block] = p
 	}
 }
 

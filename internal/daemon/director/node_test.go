@@ -46,6 +46,7 @@ type testNode struct {
 	inspector    func(*config.Config) clientwatch.Inspection // replaces inspection if it is not nil
 	needs        desired.Firewall                            // of a configuration that is not in use yet
 	findNeeds    func(*config.Config) desired.Firewall       // replaces needs if it is not nil
+	reached      atomic.Pointer[[]netip.AddrPort]            // what the last inspection was told about the other nodes' clients
 	needsDelay   time.Duration                               // how long it takes to find them
 	testFirewall func(ctx context.Context, running, next *config.Config) (config.Diagnostics, []string)
 
@@ -320,7 +321,10 @@ func (n *testNode) startDirector() {
 }
 
 // inspect returns n.inspection. On a node without services, it adds that the known servers listen.
-func (n *testNode) inspect(_ context.Context, _ time.Time, c *config.Config) clientwatch.Inspection {
+func (n *testNode) inspect(
+	_ context.Context, _ time.Time, c *config.Config, reached ...netip.AddrPort,
+) clientwatch.Inspection {
+	n.reached.Store(&reached)
 	if n.inspector != nil {
 		return n.inspector(c)
 	}

@@ -48,6 +48,8 @@ type Host struct {
 	Kernel   string
 	Managers Managers
 	Firewall firewall.Tables
+	// Redirects lists the NAT rules that change a port. ReadClientPorts leaves it out, since that takes reading all rules.
+	Redirects []firewall.Redirect
 	// Clamps holds the TCP MSS limits that haldir has set on this real server, so that clients' packets fit into a
 	// tunnel.
 	Clamps  netif.Clamps

@@ -56,6 +56,9 @@ func Read(ctx context.Context, want Wants) *Host {
 		h.Firewall, err = firewall.ReadTables()
 		return err
 	})
+	if rules, err := firewall.ReadRules(ctx); err == nil { // otherwise the firewall test reports the error
+		h.Redirects = rules.Redirects()
+	}
 	h.try("the running programs", func() (err error) {
 		h.OtherManagers, err = readOtherManagers()
 		return err

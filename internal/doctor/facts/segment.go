@@ -39,8 +39,8 @@ type Segment struct {
 	// PacketTraces holds the paths that packets took through the firewall, both test packets and real traffic between
 	// the nodes.
 	PacketTraces []firewall.PacketTrace
-	// Redirects holds the destinations of the NAT rules that change a packet's port.
-	Redirects map[firewall.Redirect]bool
+	// Redirects is what Host.Redirects would have been during the test.
+	Redirects []firewall.Redirect
 	Untraced  string // why some or all PacketTraces are missing; empty if the test ran fully
 	Unknown   []Unknown
 }

@@ -26,10 +26,13 @@ type PacketTrace struct {
 	ByInterface bool
 }
 
-// Redirect is the new destination that a NAT rule gives to packets.
+// Redirect is a NAT rule that may send the packets for the port From to another port.
 type Redirect struct {
-	Address netip.Addr // invalid if the rule doesn't name one
-	Port    uint16
+	From uint16
+	// Address and Port are the new destination. Each is zero if the rule doesn't name it, or looks it up in a map.
+	Address  netip.Addr
+	Port     uint16
+	BySource bool // the rule depends on the source address
 }
 
 // Basis says what a conclusion from test packets rests on, and so what it may overrule.

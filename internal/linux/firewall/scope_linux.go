@@ -10,7 +10,6 @@ import (
 	"github.com/google/nftables/xt"
 
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
-	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 // Offsets in the headers of IPv4, IPv6, and TCP or UDP.
@@ -29,9 +28,8 @@ type service struct {
 func serviceOf(t nftrace.Trace) service {
 	protocol, _, _ := t.Ends()
 	s := service{protocol: []byte{protocol}}
-	hasPorts := protocol == rawip.TCP || protocol == rawip.UDP
-	if hasPorts && len(t.Transport) >= destinationPortAt+2 {
-		s.port = t.Transport[destinationPortAt : destinationPortAt+2]
+	if port := t.DestinationPort(); port != 0 {
+		s.port = binary.BigEndian.AppendUint16(nil, port)
 	}
 	return s
 }
@@ -158,16 +156,25 @@ func extensionExcludes(m *expr.Match, port []byte) bool {
 	return false
 }
 
-// multiportExcludes reports whether a struct xt_multiport_v1 matches only other destination ports.
-func multiportExcludes(info []byte, port uint16) bool {
+// multiport is a struct xt_multiport_v1.
+type multiport struct {
+	Direction, Count uint8
+	Ports            [15]uint16
+	BeginsRange      [15]bool
+	Invert           bool
+}
+
+// decodeMultiport decodes a multiport, and reports whether it's about destination ports.
+func decodeMultiport(info []byte) (m multiport, ok bool) {
 	const toDestination = 1
-	var m struct {
-		Direction, Count uint8
-		Ports            [15]uint16
-		BeginsRange      [15]bool
-		Invert           bool
-	}
-	if _, err := binary.Decode(info, binary.NativeEndian, &m); err != nil || m.Direction != toDestination {
+	_, err := binary.Decode(info, binary.NativeEndian, &m)
+	return m, err == nil && m.Direction == toDestination
+}
+
+// multiportExcludes reports whether a multiport matches only other destination ports.
+func multiportExcludes(info []byte, port uint16) bool {
+	m, ok := decodeMultiport(info)
+	if !ok {
 		return false
 	}
 	listed := false

@@ -3,6 +3,7 @@
 package nftrace
 
 import (
+	"encoding/binary"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -65,6 +66,8 @@ type Trace struct {
 	Steps              []Step
 	// TranslatedTo is the address that destination NAT has given the packet; zero if it has kept its destination.
 	TranslatedTo netip.Addr
+	// TranslatedPort is the same for the port of a TCP or UDP packet.
+	TranslatedPort uint16
 }
 
 // Step is a rule that matched, or the policy at the end of a chain.
@@ -152,6 +155,19 @@ func (t *Trace) add(e event) {
 	if current.IsValid() && current != original {
 		t.TranslatedTo = current
 	}
+	if port := e.packet.DestinationPort(); port != 0 && port != t.DestinationPort() {
+		t.TranslatedPort = port
+	}
+}
+
+// DestinationPort returns the port that a TCP or UDP packet was sent to, and zero for other packets.
+func (t Trace) DestinationPort() uint16 {
+	const portAt = 2
+	protocol, _, _ := t.Ends()
+	if (protocol != rawip.TCP && protocol != rawip.UDP) || len(t.Transport) < portAt+2 {
+		return 0
+	}
+	return binary.BigEndian.Uint16(t.Transport[portAt:])
 }
 
 // assemble joins the events of each packet. A packet begins in one of our first chains.
