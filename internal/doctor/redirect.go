@@ -55,7 +55,7 @@ func (e *examination) redirectedRequests(v config.VRRP, s trackedServer) []reque
 }
 
 // judgeRedirects returns the result for a tracked server that clients can't reach on its own port, if they may get
-// there through a redirect. That's only Open if no client would use the server's own port, which isn't so for a web port.
+// there through a redirect. It's never Open for a web port, which clients probably use directly too.
 func (e *examination) judgeRedirects(v config.VRRP, s trackedServer) (result ClientPort, found bool) {
 	redirected := e.decisive(e.redirectedRequests(v, s))
 	open := slicesx.Filter(redirected, e.isAdmitted(Open))

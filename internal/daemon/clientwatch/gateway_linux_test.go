@@ -163,7 +163,8 @@ func TestRedirectIsTestedAsSoonAsItAppears(t *testing.T) {
 	defer g.listeners[80].Close()
 	g.openOnly("ct status dnat accept")
 	g.want("without the redirect", notServed)
-	g.openOnly("ct status dnat accept; }; chain n { type nat hook prerouting priority -100; tcp dport 80 redirect to :8080")
+	g.openOnly("ct status dnat accept; }; " +
+		"chain n { type nat hook prerouting priority -100; tcp dport 80 redirect to :8080")
 	g.want("with it", serves)
 	g.connect(g.client, publicVIP)()
 }

@@ -46,7 +46,7 @@ type testNode struct {
 	inspector    func(*config.Config) clientwatch.Inspection // replaces inspection if it is not nil
 	needs        desired.Firewall                            // of a configuration that is not in use yet
 	findNeeds    func(*config.Config) desired.Firewall       // replaces needs if it is not nil
-	reached      atomic.Pointer[[]netip.AddrPort]            // what the last inspection was told about the other nodes' clients
+	reached      atomic.Pointer[[]netip.AddrPort]            // as passed to the last inspection
 	needsDelay   time.Duration                               // how long it takes to find them
 	testFirewall func(ctx context.Context, running, next *config.Config) (config.Diagnostics, []string)
 
