@@ -64,7 +64,7 @@ func (g *gateway) openOnly(rule string) {
 	})
 }
 
-// result is what the status says about the tracked port.
+// result is the tracked port's state in the status.
 type result string
 
 const (
