@@ -1,6 +1,7 @@
 package recorder
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -10,9 +11,9 @@ import (
 // mainStory is recorded at the top of the release's directory, and the others below it.
 const mainStory = "main"
 
-// ofEachRelease lists the stories that every release records. They cover what package formats' list of fields doesn't
-// describe: the config's digest, the names of checks, the status, and the messages between processes.
-var ofEachRelease = []string{mainStory, "drill", "refused"}
+// general lists the stories that cover what package formats' list of fields doesn't describe: the config's digest, the
+// names of checks, the status, and the messages between processes.
+var general = []string{mainStory, "drill", "refused"}
 
 // subjects says which fields each of the other stories covers. A field is given as a prefix of its line in package
 // formats' list.
@@ -30,31 +31,27 @@ var subjects = map[string][]string{
 	"anycast":    {"anycast.json"},
 }
 
-// storiesOf returns the stories to record for a release. It also returns the fields that are new in that release and
-// that no story covers.
+// storiesOf returns the stories to record for a release. That's all of them, because the tests only read the last
+// release's messages. It also returns the fields that are new in that release and that no story covers.
 func storiesOf(release string, listed []formats.Field) (names, withoutStory []string) {
-	names = slices.Clone(ofEachRelease)
 	for _, field := range listed {
-		if field.Release != release {
-			continue
-		}
 		line := field.Format + " " + field.Shape
-		about := storiesAbout(line)
-		names = append(names, about...)
-		if len(about) == 0 {
+		if field.Release == release && !hasStory(line) {
 			withoutStory = append(withoutStory, line)
 		}
 	}
+	names = slices.AppendSeq(slices.Clone(general), maps.Keys(subjects))
 	slices.Sort(names)
-	return slices.Compact(names), withoutStory
+	return names, withoutStory
 }
 
-func storiesAbout(line string) (names []string) {
+// hasStory reports whether a story covers a line of package formats' list.
+func hasStory(line string) bool {
 	begins := func(subject string) bool { return strings.HasPrefix(line, subject) }
-	for name, list := range subjects {
+	for _, list := range subjects {
 		if slices.ContainsFunc(list, begins) {
-			names = append(names, name)
+			return true
 		}
 	}
-	return names
+	return false
 }

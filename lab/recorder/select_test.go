@@ -8,14 +8,16 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/formats"
 )
 
-func TestOnlyStoriesWithNewFieldsAreRepeated(t *testing.T) {
+func TestEveryStoryIsRecordedAndUncoveredFieldsAreReported(t *testing.T) {
 	names, withoutStory := storiesOf("2.0.0", []formats.Field{
-		{Release: "1.0.0", Format: "failed.json", Shape: "$[].old int"},
+		{Release: "1.0.0", Format: "old.json", Shape: "$ int"},
 		{Release: "2.0.0", Format: "leaving.json", Shape: "$[].new int"},
 		{Release: "2.0.0", Format: "new.json", Shape: "$ int"},
 	})
-	if want := []string{"drill", "main", "refused", "removed"}; !slices.Equal(names, want) {
-		t.Errorf("the stories are %v, want %v", names, want)
+	for _, story := range []string{mainStory, "removed", "members"} {
+		if !slices.Contains(names, story) {
+			t.Errorf("the stories are %v, want %s among them", names, story)
+		}
 	}
 	if want := []string{"new.json $ int"}; !slices.Equal(withoutStory, want) {
 		t.Errorf("without a story: %q, want %q", withoutStory, want)

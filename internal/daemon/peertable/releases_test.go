@@ -10,8 +10,8 @@ import (
 )
 
 // In a pair of two versions, both nodes derive the same signatures and proofs from the same key.
-func TestSignaturesOfEarlierReleasesAreValid(t *testing.T) {
-	testenv.RecordingsSince(t, "0.3.0", func(t *testing.T, folder string) {
+func TestSignaturesOfTheLastReleaseAreValid(t *testing.T) {
+	testenv.LastRecording(t, func(t *testing.T, folder string) {
 		var saved SavedKeys
 		recordedKeys := testenv.Recorded(t, folder, "advert-keys.json")
 		testenv.Must(t, json.Unmarshal(recordedKeys, &saved))
