@@ -282,12 +282,6 @@ func TestResumeAfterTheClockWasSetBack(t *testing.T) {
 	}
 }
 
-func TestBackupListensForOneAdvertAfterALongSilence(t *testing.T) {
-	b := newBench(t, config(200))
-	b.step(Event{Kind: EventStart, Silent: b.now.Add(-4 * time.Second)})
-	b.wantDeadline(time.Second + skew200)
-}
-
 func TestJoinSendsOnlyTheNextAdvertOfAMaster(t *testing.T) {
 	b := startedBench(t, config(200))
 	b.sleep(masterDown200 - time.Millisecond)

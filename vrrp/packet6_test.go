@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"net/netip"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 )
@@ -119,21 +118,6 @@ func TestIPv6LinkLocalAddressIsSentFirst(t *testing.T) {
 		if !slices.Equal(cfg.Addresses, test.give) {
 			t.Errorf("encoding changed the configuration to %v", cfg.Addresses)
 		}
-	}
-}
-
-func TestIPv6WithoutLinkLocalAddressCausesWarning(t *testing.T) {
-	cfg := config(100)
-	if got := cfg.Warnings(); len(got) != 0 {
-		t.Errorf("warnings over IPv4 = %q", got)
-	}
-	cfg.Addresses = []netip.Addr{vip6}
-	if got := cfg.Warnings(); len(got) != 1 || !strings.Contains(got[0], "no link-local virtual address") {
-		t.Errorf("warnings = %q", got)
-	}
-	cfg.Addresses = append(cfg.Addresses, local6)
-	if got := cfg.Warnings(); len(got) != 0 {
-		t.Errorf("warnings = %q, want none", got)
 	}
 }
 

@@ -86,6 +86,12 @@ func (s *Speaker) Run(ctx context.Context) error {
 	return nil
 }
 
+// Booted tells the Speaker that the host's links may have just come up. Unless it hears an advert, a new backup then
+// waits for at least a second from now, because a switch port may not be forwarding yet. Call it before the first Set.
+func (s *Speaker) Booted() {
+	s.post(func(now time.Time, l *loop) { l.settledAt = now.Add(carrierSettle) })
+}
+
 // Set replaces the set of routers:
 //
 //   - A new router starts. If the map resume contains its name, it continues the role of an earlier

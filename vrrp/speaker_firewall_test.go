@@ -249,3 +249,9 @@ func TestReportAboutTheFirewallEnds(t *testing.T) {
 		})
 	}
 }
+
+func owner(vrid uint8) vrrp.RouterConfig {
+	cfg := config(255)
+	cfg.VRID = vrid
+	return cfg
+}

@@ -276,15 +276,6 @@ func TestValidateOfVersions(t *testing.T) {
 	}
 }
 
-func TestPasswordCausesWarning(t *testing.T) {
-	cfg := config2(100)
-	cfg.Authentication = "secret"
-	got := cfg.Warnings()
-	if len(got) != 1 || !strings.Contains(got[0], "does not stop attackers") {
-		t.Errorf("warnings = %q", got)
-	}
-}
-
 // RFC 9568, 5.2.8: "For the IPv4 address family, the checksum calculation only includes the
 // VRRP message". This form is sent if it is configured; Parse accepts and reports both.
 func TestChecksumForms(t *testing.T) {

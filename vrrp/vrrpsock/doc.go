@@ -23,10 +23,4 @@
 //
 // [Network.Timer] returns a kernel timer, which is more punctual than the Go runtime's. It also notices when the host
 // has been suspended, so a master can tell that another node has probably taken over.
-//
-// # Listening before the Speaker starts
-//
-// A new backup has to listen for a master before it may take over. To start that wait sooner, one process can open
-// an IPv4 socket with [Listen] and pass it to the process that will run the Speaker. That process turns the socket
-// into a port with [FilePort] and gives it to [vrrp.Speaker.Listen].
 package vrrpsock

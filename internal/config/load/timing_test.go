@@ -3,14 +3,11 @@ package load
 import (
 	"os"
 	"path/filepath"
-	"slices"
+	"strings"
 	"testing"
-
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// The warnings of package vrrp must also appear when the configuration is loaded.
-func TestWarningsOfTheProtocol(t *testing.T) {
+func TestPasswordCausesWarning(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "haldir.toml")
 	text := minimal + "version = 2\nauthentication = \"s3cret\"\n"
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -24,8 +21,7 @@ func TestWarningsOfTheProtocol(t *testing.T) {
 	for _, w := range c.Warnings {
 		got = append(got, w.Message)
 	}
-	router := vrrp.RouterConfig{Version: 2, Authentication: "s3cret"}
-	if want := router.Warnings(); !slices.Equal(got, want) {
-		t.Errorf("warnings %q, want %q", got, want)
+	if len(got) != 1 || !strings.Contains(got[0], "does not stop attackers") {
+		t.Errorf("warnings %q", got)
 	}
 }
