@@ -29,10 +29,6 @@ type Result struct {
 	Ops    []Op      // the executed operations, in order, including those that failed
 	Failed []OpError // the operations that are still necessary, with the cause
 	Live   LiveTable // the table after the last operation
-	// Unread is always empty.
-	//
-	// Deprecated: every function reads back what it changed.
-	Unread []ServiceKey
 }
 
 // Err joins the failures. It returns nil if there are none.
@@ -46,13 +42,6 @@ func (r Result) Err() error {
 // others. It is listed in Result.Failed, and the next Reconcile tries it again.
 func (r *Reconciler) Reconcile(ctx context.Context, desired Table, owned func(ServiceKey) bool) (Result, error) {
 	return r.reconcile(ctx, desired, owned, r.handle.Read)
-}
-
-// Load calls Reconcile.
-//
-// Deprecated: use Reconcile.
-func (r *Reconciler) Load(ctx context.Context, desired Table, owned func(ServiceKey) bool) (Result, error) {
-	return r.Reconcile(ctx, desired, owned)
 }
 
 // ReconcileServices is like Reconcile, but reads and changes only the services with the given keys. The keys and the
