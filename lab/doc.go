@@ -28,8 +28,7 @@
 //  5. [Cluster.Close] kills the processes and removes everything. If your program is killed first, the next call to
 //     New removes the leftovers; see [Sweep].
 //
-// To see what happened, read the client's reports or call [Node.Status]. [Cluster.WatchARP] records which nodes
-// answer ARP for an address, and [Cluster.WatchReplies] which nodes send packets from it.
+// To see what happened, read the client's reports or call [Node.Status].
 //
 // # Related packages
 //

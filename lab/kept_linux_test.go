@@ -370,7 +370,7 @@ func TestConnectionsThroughIPVSLingerWithTheLastRelease(t *testing.T) {
 	k.failoverAndFailback()
 }
 
-// A successor that is also a real server does not relay the segments of services, just like a node of 0.5.0.
+// A successor that is also a real server does not relay the segments of services.
 func TestFailoverWithoutRelayOfServicesReportsWhatItCuts(t *testing.T) {
 	testenv.Long(t)
 	testenv.IPVS(t)

@@ -67,7 +67,7 @@ func TestClientConnectsToTheTargetsInTCP(t *testing.T) {
 	}()
 	target := netip.MustParseAddrPort(listener.Addr().String())
 	cfg := ClientConfig{
-		TCP:     []TCPConfig{{Target: target, Rate: 50, Sources: []netip.Addr{target.Addr()}}},
+		Streams: []StreamConfig{{Protocol: "tcp", Target: target, Rate: 50, Sources: []netip.Addr{target.Addr()}}},
 		Timeout: time.Second,
 	}
 	client, err := Start(cfg, "/proc/thread-self/ns/net", nil)

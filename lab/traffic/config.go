@@ -2,39 +2,22 @@ package traffic
 
 import (
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/ledger"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // The client reports its requests in the types of package ledger. A Tick counts the requests of one short period.
 type (
-	Report   = ledger.Report
-	Server   = ledger.Server
-	Tick     = ledger.Tick
-	Episode  = ledger.Episode
-	Failures = ledger.Failures
-	Gap      = ledger.Gap
-	Spread   = ledger.Spread
-	Outcome  = ledger.Outcome
-)
-
-// The outcomes of a request.
-const (
-	Pending  = ledger.Pending
-	Answered = ledger.Answered
-	Refused  = ledger.Refused
-	Reset    = ledger.Reset
-	Unsent   = ledger.Unsent
+	Report  = ledger.Report
+	Server  = ledger.Server
+	Tick    = ledger.Tick
+	Episode = ledger.Episode
 )
 
 // ClientConfig configures a client.
 type ClientConfig struct {
 	Streams []StreamConfig
-	// TCP lists further streams, whose protocol is tcp.
-	TCP []TCPConfig
 	// Timeout is how long an answer may take.
 	Timeout time.Duration
 }
@@ -45,21 +28,6 @@ type StreamConfig struct {
 	Target   netip.AddrPort
 	Rate     int          // per second
 	Sources  []netip.Addr // used in turn
-}
-
-// TCPConfig is a StreamConfig for the protocol tcp.
-type TCPConfig struct {
-	Target  netip.AddrPort
-	Rate    int
-	Sources []netip.Addr
-}
-
-// streams returns all streams of the client.
-func (c ClientConfig) streams() []StreamConfig {
-	tcp := slicesx.Map(c.TCP, func(t TCPConfig) StreamConfig {
-		return StreamConfig{Protocol: "tcp", Target: t.Target, Rate: t.Rate, Sources: t.Sources}
-	})
-	return slices.Concat(c.Streams, tcp)
 }
 
 // Name returns the name of the stream in the reports.

@@ -46,8 +46,6 @@ type ARPOwner struct {
 	Node       string // empty if the host is not in the lab
 	Answers    int    // to probes
 	Gratuitous int    // unsolicited announcements
-	// First and Last are the times of its first and its last answer or announcement.
-	First, Last time.Time
 	// LastAnswer and LastGratuitous are zero if there was none.
 	LastAnswer, LastGratuitous time.Time
 }
@@ -163,10 +161,9 @@ func (w *ARPWatch) recordClaim(mac net.HardwareAddr, isAnswer bool) {
 	})
 	if i < 0 {
 		i = len(w.report.Owners)
-		w.report.Owners = append(w.report.Owners, ARPOwner{MAC: slices.Clone(mac), First: now})
+		w.report.Owners = append(w.report.Owners, ARPOwner{MAC: slices.Clone(mac)})
 	}
 	o := &w.report.Owners[i]
-	o.Last = now
 	if isAnswer {
 		o.Answers++
 		o.LastAnswer = now
