@@ -14,9 +14,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
-// hostExamined is the last argument of Router.Hindered.
-const hostExamined = true
-
 func sampleMessage(notUp int) Message {
 	edge := Router{
 		Name:          "edge",
@@ -25,7 +22,7 @@ func sampleMessage(notUp int) Message {
 		LackedAddress: netip.MustParseAddr("192.0.2.100"),
 	}
 	lack := hindrance.Of(hindrance.Host, "eth1").Described("eth1 does not exist")
-	edge = edge.Hindered(hindrance.Hindrance{}, lack, hostExamined)
+	edge = edge.Hindered(hindrance.Hindrance{}, lack)
 	m := Message{
 		Node:         "lvs2",
 		RunID:        "0123456789abcdef",
@@ -194,7 +191,7 @@ func TestManyRoutersAreSentInGroups(t *testing.T) {
 		if i%2 == 1 {
 			r = Router{Name: r.Name, State: "init", Priority: 150}
 			ineligible := hindrance.Of(hindrance.Tracker, "uplink").Described("uplink down")
-			r = r.Hindered(ineligible, hindrance.Hindrance{}, hostExamined)
+			r = r.Hindered(ineligible, hindrance.Hindrance{})
 		}
 		m.Routers = append(m.Routers, r)
 		names = append(names, r.Name)

@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// JoinOverride returns Override.What for an override with a value, as in "weight 5". Older releases compare this form,
-// so it cannot change.
+// JoinOverride returns Override.What for an override with a value, as in "weight 5".
 func JoinOverride(kind string, value uint32) string { return fmt.Sprintf("%s %d", kind, value) }
 
 // SplitOverride returns the parts of Override.What. Most kinds have no value.

@@ -10,8 +10,7 @@ import (
 // maxText is the largest length of a text in a message, in bytes.
 const maxText = 256
 
-// Printable returns a text as it arrives in a message: one printable line of limited length. Releases up to 0.4.0 drop
-// a datagram with any other text.
+// Printable returns a text as it arrives in a message: one printable line of limited length.
 func Printable(text string) string { return safetext.Fit(text, maxText) }
 
 // printable returns a copy of a message in which every text is Printable. It finds the texts by reflection, so that no

@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -72,7 +73,8 @@ func TestForgedMessageDoesNotPreventHandover(t *testing.T) {
 			})
 		}
 		ineligible := func(why string) peermsg.Router {
-			return peermsg.Router{Name: "edge", State: "init", Priority: 100, IneligibleText: why}
+			absent := hindrance.Of(hindrance.Absent).Described(why)
+			return peermsg.Router{Name: "edge", State: "init", Priority: 100}.Hindered(absent, hindrance.Hindrance{})
 		}
 		tryFailover := func() (refused []api.Handover) {
 			result, err := n.director.backend.Failover(t.Context(), api.FailoverRequest{})
