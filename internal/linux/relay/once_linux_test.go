@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/google/nftables/expr"
 	"github.com/mdlayher/packet"
 	"github.com/vishvananda/netlink"
 
@@ -217,22 +218,6 @@ func TestKernelRelaysOnlyPacketsWithATTLAbove32(t *testing.T) {
 	})
 }
 
-// Up to 0.10.0, a node relays packets whatever their TTL.
-func TestKernelEndsALoopWithAnOlderNode(t *testing.T) {
-	forEachNetwork(t, func(r ring) {
-		r.addTeamed(1, 2)
-		r.relay(1, 2)
-		r.run(r.servers[2], "nft", `table netdev old { chain c { type filter hook ingress device eth0 priority 0;
-			meta pkttype host ether daddr set 02:00:00:00:00:01 fwd to eth0; }; }`)
-		frames := 0
-		for what, p := range r.strays() {
-			r.send(p)
-			frames += 2 // there and back
-			r.wantRelayed(what, frames)
-		}
-	})
-}
-
 func TestKernelRelaysEachPacketOnceBetweenBonds(t *testing.T) {
 	r := newRing(t, networks["IPv4"])
 	for _, number := range []byte{1, 2} {
@@ -270,19 +255,21 @@ func TestKernelRelaysEachPacketOnceBetweenBonds(t *testing.T) {
 	r.wantRelayed("segments", before+len(segments))
 }
 
-// If record found different rules, it would stop relaying for a moment, which resets connections.
-func TestUpgradeAddsTheTTLRulesWithoutAGap(t *testing.T) {
+// 0.12.0 has one more rule after recordRules. If record started over because of it, the relay would stop for a moment,
+// which resets connections.
+func TestUpgradeReplacesTheRulesWithoutAGap(t *testing.T) {
 	s := newSegment(t)
 	s.mustIn(s.servers[2], func() error {
 		chain, err := newRelayChain(relayTo(1))
 		if err != nil {
 			return err
 		}
-		isGuard := func(rule nft.Rule) bool {
-			return nft.Same(slices.Concat(chain.isFamily(), ipv4.wasRelayed()), rule[:len(rule)-1])
+		lastRelease := func(c relayChain) []nft.Rule {
+			fromOldMaster := nft.MatchBytes(expr.PayloadBaseLLHeader, sourceMACAt, c.To[:])
+			extra := slices.Concat(isEthernet(), fromOldMaster, verdict(expr.VerdictAccept))
+			return slices.Concat(c.recordRules(), []nft.Rule{extra}, c.forwardRules())
 		}
-		older := func(c relayChain) []nft.Rule { return slices.DeleteFunc(c.allRules(), isGuard) }
-		if _, err := nft.Sync(t.Context(), relayTable([]relayChain{chain}, older)); err != nil {
+		if _, err := nft.Sync(t.Context(), relayTable([]relayChain{chain}, lastRelease)); err != nil {
 			return err
 		}
 		startsOver, err := record(t.Context(), []relayChain{chain})
@@ -292,6 +279,6 @@ func TestUpgradeAddsTheTTLRulesWithoutAGap(t *testing.T) {
 		return err
 	})
 	if changed := s.relay(2, 1); !changed {
-		t.Error("the rules without the guard have stayed")
+		t.Error("the extra rule has stayed")
 	}
 }
