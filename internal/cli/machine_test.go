@@ -129,7 +129,6 @@ func TestUndrainWaits(t *testing.T) {
 		"not without a check": {patient, reads(reading(unchecked, loaded)), exitDone, order, "has no check"},
 		"until the timeout":   {brief, reads(reading(drained, fails)), exitProblem, "", "refused); the server stays out"},
 		"for a master":        {brief, reads(backupBeside(api.PartnerSilent)), exitProblem, "", "lvs2: it is silent"},
-		"not for 0.7.0":       {patient, reads(backupBeside(api.PartnerTooOld)), exitProblem, "", "upgrade it"},
 		"not if disabled":     {patient, reads(reading(disabled)), exitProblem, "", "disable has also taken it out"},
 	} {
 		t.Run(name, c.run)

@@ -16,8 +16,10 @@ type fixedBackend struct {
 	api.Backend
 }
 
-func (f fixedBackend) Status(context.Context) (api.Status, error)       { return f.status, nil }
-func (f fixedBackend) Reload(context.Context) (api.ReloadResult, error) { return f.result, nil }
+func (f fixedBackend) Status(context.Context) (api.Status, error) { return f.status, nil }
+func (f fixedBackend) Reconfigure(context.Context, api.ReconfigureRequest) (api.ReloadResult, error) {
+	return f.result, nil
+}
 
 // serve answers requests until the test ends, and returns its run directory.
 func serve(t *testing.T, status api.Status, result api.ReloadResult) string {

@@ -103,7 +103,6 @@ func TestARowShowsItsOwnHindrance(t *testing.T) {
 		{hindered("master", "server-down"), "red master (can't serve)"},
 		{hindered("backup", "from-a-newer-release"), "red backup (can't serve)"},
 		{hindered("backup", "tracker-down"), "amber backup (degraded)"},
-		{hindered("backup", ""), "amber backup (degraded)"},
 		{hindered("init", "tracker"), "red ineligible"},
 		{hindered("init", "starting"), "amber ineligible"},
 		{hindered("unknown", "stopped"), "red stopped"},

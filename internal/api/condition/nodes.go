@@ -12,7 +12,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // Node is one node's row in the table of a virtual router.
@@ -37,7 +36,7 @@ const (
 func OfRouters(s api.Status) [][]Node {
 	unserved := unservedByBlock(s)
 	routers := slicesx.Map(s.Routers, func(r api.RouterStatus) []Node {
-		return slicesx.Map(nodesOf(r, s), func(n api.NodeRole) Node {
+		return slicesx.Map(r.Nodes, func(n api.NodeRole) Node {
 			c := ofRole(n, s.Pair.State)
 			c.add(secondMaster(s, r, n))
 			c.add(missingVIPs(s, r, n))
@@ -50,27 +49,6 @@ func OfRouters(s api.Status) [][]Node {
 	})
 	blame(s, routers)
 	return routers
-}
-
-// nodesOf returns the nodes of a virtual router. A daemon before version 0.4.0 reports only its own role.
-func nodesOf(r api.RouterStatus, s api.Status) []api.NodeRole {
-	if len(r.Nodes) > 0 {
-		return r.Nodes
-	}
-	here := api.NodeRole{
-		Node:       s.Node,
-		State:      r.State,
-		Priority:   r.Priority,
-		Configured: r.BasePriority,
-		Hindrance:  r.Ineligible,
-	}
-	if r.Ineligible == string(vrrp.ReasonNotLeader) {
-		here.HindranceKind = string(hindrance.NotLeader)
-	}
-	if !r.Since.IsZero() {
-		here.For = api.Since(r.Since, s.At)
-	}
-	return []api.NodeRole{here}
 }
 
 // ofRole returns the condition that follows from a node's state and hindrance.
@@ -112,11 +90,11 @@ func ofRole(n api.NodeRole, verdict api.PairState) Condition {
 }
 
 // levelOf returns how bad a hindrance is for a node that's still in the election. A kind from a newer release counts as
-// a failure. An old daemon names no kind, so all we know is that something is wrong.
+// a failure.
 func levelOf(kind hindrance.Kind) Level {
 	switch kind {
 	case hindrance.Maintenance, hindrance.Starting, hindrance.Unchecked, hindrance.NoResult, hindrance.TrackerDown,
-		hindrance.OtherConfig, hindrance.Removed, hindrance.NotLeader, "":
+		hindrance.OtherConfig, hindrance.Removed, hindrance.NotLeader:
 		return Degraded
 	}
 	return Failed

@@ -86,7 +86,7 @@ func reconfigure(t *testing.T, r *Reloader, request api.ReconfigureRequest) api.
 func requestFromA(files []config.Text) api.ReconfigureRequest {
 	return api.ReconfigureRequest{
 		Confirm: api.MillisecondsOf(time.Minute),
-		Change:  &api.Change{From: "a", Files: files, Before: fileOf(250)},
+		Change:  &api.Change{From: "a", Files: files},
 	}
 }
 

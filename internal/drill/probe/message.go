@@ -59,11 +59,11 @@ type order struct {
 	Now time.Time `json:"now"` // at the drill
 	// Probe makes the probe send requests. Without it the probe waits.
 	Probe *Options `json:"probe,omitempty"`
-	// BeforeReturn makes the probe call Prober.BeforeReturn. A probe of release 0.4.0 or earlier ignores it.
+	// BeforeReturn makes the probe call Prober.BeforeReturn.
 	BeforeReturn bool `json:"before_return,omitempty"`
 	// Stop makes the probe deliver its results.
 	Stop bool `json:"stop,omitempty"`
-	// Conclusion is set at the end. A drill of release 0.3.0 or earlier ends without it.
+	// Conclusion is set at the end.
 	Conclusion *Conclusion `json:"conclusion,omitempty"`
 }
 

@@ -255,7 +255,7 @@ func TestProbeLearnsTheResultOfTheDrill(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
 	passed := Conclusion{Result: report.Passed, Reason: "Within the budget."}
-	var none Conclusion // a drill of an earlier release closes its server without a result
+	var none Conclusion // a drill can close its server without a result
 	for _, want := range []Conclusion{passed, none} {
 		var got Conclusion
 		probeServer, visit := openServer(t)

@@ -71,6 +71,15 @@ func FullStatus() api.Status {
 				Priority:       110,
 				BasePriority:   150,
 				PriorityReason: "process named down: -40",
+				Nodes: []api.NodeRole{
+					{
+						Node:       "lvs1",
+						State:      vrrpstate.Master,
+						Priority:   110,
+						Configured: 150,
+						For:        api.MillisecondsOf(25 * time.Hour),
+					},
+				},
 				Trackers: []api.TrackerStatus{
 					{Name: "interface eth1", State: api.HealthUp, Since: ago(time.Hour)},
 					{
@@ -126,7 +135,10 @@ func FullStatus() api.Status {
 				Reason:    "successor heard",
 				Priority:  100,
 				Ceded:     true,
-				Interval:  api.MillisecondsOf(100 * time.Millisecond),
+				Nodes: []api.NodeRole{
+					{Node: "lvs1", State: vrrpstate.Backup, Priority: 100, For: api.Milliseconds(1500)},
+				},
+				Interval: api.MillisecondsOf(100 * time.Millisecond),
 				Peer: &api.PeerStatus{
 					Address:  "10.0.0.2",
 					Priority: 150,
@@ -139,7 +151,14 @@ func FullStatus() api.Status {
 					Again:     now.Add(4 * time.Second),
 				},
 			},
-			{Name: "lost", Interface: "eth2", VRID: 53, State: vrrpstate.Unknown, Interval: api.MillisecondsOf(time.Second)},
+			{
+				Name:      "lost",
+				Interface: "eth2",
+				VRID:      53,
+				State:     vrrpstate.Unknown,
+				Interval:  api.MillisecondsOf(time.Second),
+				Nodes:     []api.NodeRole{{Node: "lvs1", State: vrrpstate.Unknown}},
+			},
 		},
 		Interfaces: []api.InterfaceStatus{
 			{

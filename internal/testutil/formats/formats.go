@@ -52,8 +52,9 @@ func Check(tb testing.TB, update bool, types Types) {
 	tb.Helper()
 	gone, added := compare(Listed(), types)
 	for _, f := range gone {
-		tb.Errorf("%s %s is gone, but release %s writes it. Keep its name and type; only a line of %s may be "+
-			"deleted from %s", f.Format, f.Shape, f.Release, Unreleased, listPath)
+		tb.Errorf("%s %s is gone, but release %s writes it. Keep its name and type. Only delete a line from %s if "+
+			"it belongs to %s, or to a message field that the last release neither sends nor reads",
+			f.Format, f.Shape, f.Release, listPath, Unreleased)
 	}
 	if update {
 		testenv.Must(tb, appendToList(testenv.Path(tb, listPath), added))
