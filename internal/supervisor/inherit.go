@@ -65,10 +65,6 @@ func (e ExecState) descriptors() []int {
 // Call it before Run.
 func Upgraded() bool { return os.Getenv(execStateVariable) != "" }
 
-// withoutPulse is the value of child.program for processes that an older version of the supervisor started without a
-// Pulse. The value matches no program, so these processes are replaced once more.
-const withoutPulse = -1
-
 // become executes the new program in this process. It returns only if that fails.
 func (s *supervisor) become() error {
 	state := ExecState{
@@ -137,11 +133,7 @@ func (s *supervisor) adopt() (bool, error) {
 	s.deposit = descriptor(state.Deposit)
 	s.memory = descriptor(state.Memory)
 
-	program := 0 // the children run the program of this supervisor
-	if state.Pulse == 0 {
-		s.openPulse()
-		program = withoutPulse
-	} else {
+	if state.Pulse != 0 {
 		s.pulse, err = mapPulse(state.Pulse)
 		if err != nil {
 			return false, err
@@ -157,7 +149,6 @@ func (s *supervisor) adopt() (bool, error) {
 		}
 		s.children[c.Role].Child = c
 		s.children[c.Role].process = process
-		s.children[c.Role].program = program
 		s.await(c.Role, func() error {
 			state, err := process.Wait()
 			if err == nil && !state.Success() {

@@ -44,8 +44,7 @@ func (s *supervisor) launch(role Role, environment []string) (cmd *exec.Cmd, rea
 	for _, peer := range peers[role] {
 		inherited = append(inherited, s.ends[role][peer])
 	}
-	// These descriptors come last, so that an older program, which does not know them, finds all other descriptors
-	// where it expects them.
+	// These descriptors may be missing, so they come last.
 	pass := func(variable string, d descriptor) {
 		if d != 0 {
 			inherited = append(inherited, d)

@@ -197,7 +197,7 @@ func canonicalRealCheck(c config.Check) map[string]any {
 func canonicalCheck(c config.Check) map[string]any {
 	keys := canonicalOptions(c.Options)
 	if c.Type == "smtp" && keys["helo"] == nil {
-		keys["helo"] = "localhost" // the default of 0.1.0: all releases must compute the same digest
+		keys["helo"] = "localhost" // not the default, but every release must compute the same digest
 	}
 	keys["type"] = c.Type
 	keys["every"] = phrase.Duration(c.Every, phrase.Exact)

@@ -124,7 +124,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		kind:   boolean{},
 		preset: "true",
 		ptr:    ptrOf(func(v *config.VRRP) *bool { return &v.Preempt }),
-		// The digest ignores LeaderStays, because release 0.4.0 must compute the same one.
+		// The digest ignores LeaderStays, because the last release does too, and confirmed.json stores it.
 		value: valueOf(func(v *config.VRRP) any { return v.Preempt || v.LeaderStays }),
 		parts: valueOf(func(v *config.VRRP) any { return v.Preempt }),
 		help: "Lets a node with a higher priority take the VIPs from a working master. Set it to false if you'd " +

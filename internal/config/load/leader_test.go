@@ -58,7 +58,7 @@ members = ['a', 'b']
 	unset := read(tracker)
 	set := read(tracker + "preempt = true")
 	if unset.Digest() != set.Digest() {
-		t.Error("the digest differs from that of 0.4.0, whose default is preempt = true")
+		t.Error("the digest differs from that of the last release, which counts the default as preempt = true")
 	}
 	const advice = "preempt = false"
 	if got := set.Warnings.Error(); !matchesMessage(got, advice) {

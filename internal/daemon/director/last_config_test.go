@@ -188,30 +188,11 @@ func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 			t.Errorf("%v, saved is %s, want no password", err, saved)
 		}
 		n.writeConfig(configText(51, 1))
-		n.reconfigure(api.ReconfigureRequest{})
-		wantInMemory := func(when string, want bool) {
-			t.Helper()
-			kept, err := os.ReadFile(n.memory.Name())
-			hasPassword := bytes.Contains(kept, []byte("2nd"))
-			if err != nil || hasPassword != want {
-				t.Errorf("%s: %v, in memory is %s, want a password there: %v", when, err, kept, want)
-			}
-		}
-		wantInMemory("after a reload without the password", false)
-		if err := os.WriteFile(password, []byte("2nd"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		n.writeConfig(withPassword)
-		n.reconfigure(api.ReconfigureRequest{})
-		wantInMemory("after a reload with the password", true)
-		n.writeConfig(configText(51, 1))
-		n.director.Examine = func(context.Context) error { return nil }
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		result, err := n.director.backend.Upgrade(ctx)
-		if err != nil || !strings.Contains(result.Refused, "haldir reload") {
-			t.Errorf("an upgrade, maybe to an earlier version: %+v, %v, want it refused before a reload", result, err)
-		}
+		n.reconfigure(api.ReconfigureRequest{Confirm: api.MillisecondsOf(time.Minute)})
+		wantPassword("after a reload without a password", "")
+		restart()
+		settle(time.Minute)
+		wantPassword("after a crash and the rollback of that reload", "2nd")
 	})
 }
 
@@ -240,13 +221,6 @@ func TestUpgradeKeepsUnconfirmedChange(t *testing.T) {
 			if _, err := os.Stat(filepath.Join(n.runDir, name)); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("%s is still there: %v", name, err)
 			}
-		}
-		// Older versions read the beginning of in-force, and ignore the rest.
-		old, _ := os.ReadFile("testdata/earlier/unconfirmed/in-force")
-		now, err := os.ReadFile(filepath.Join(n.runDir, "in-force"))
-		extendsOld := bytes.HasPrefix(now, old) && len(now) > len(old)
-		if err != nil || !extendsOld {
-			t.Errorf("in-force is %q, %v, want it to begin with %q", now, err, old)
 		}
 		n.killDirector()
 		n.startDirector()

@@ -96,8 +96,8 @@ func TestTrusted(t *testing.T) {
 	}
 }
 
-// Without priorities by name, directors with a common virtual address belong together. Version 0.1.0 does not send its
-// addresses, so the names of its virtual routers decide.
+// Without priorities by name, directors with a common virtual address belong together. If a node hasn't sent all its
+// addresses, the names of its virtual routers decide.
 func TestDirectorsConcernEachOtherWithoutNames(t *testing.T) {
 	c := &config.Config{
 		Node: "lvs1",

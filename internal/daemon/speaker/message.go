@@ -32,8 +32,6 @@ const (
 	KindStopped = "stopped"
 	// KindTransition reports a virtual router's state change. The body is a vrrp.Transition.
 	KindTransition = "transition"
-	// KindForeseen is ignored. Speakers up to version 0.2.0 send it shortly before a takeover.
-	KindForeseen = "foreseen"
 	// KindBlocked reports that this host's firewall has started or stopped dropping adverts. The body is a Blocked.
 	KindBlocked = "blocked"
 	// KindMasterPriority reports the priority that a backup hears in the master's adverts. The body is a
@@ -75,11 +73,10 @@ type Handover struct {
 // Standing is how a virtual router takes part in the election: its priority, whether it may become master, and whether
 // it preempts. The fields mean the same as in vrrp.RouterConfig.
 type Standing struct {
-	Router     string      `json:"router"`
-	Priority   uint8       `json:"priority"`
-	Ineligible vrrp.Reason `json:"ineligible,omitempty"`
-	// Preemption is nil if the director is version 0.6.0 or earlier. The current setting then stays as it is.
-	Preemption *vrrp.Preemption `json:"preemption,omitempty"`
+	Router     string          `json:"router"`
+	Priority   uint8           `json:"priority"`
+	Ineligible vrrp.Reason     `json:"ineligible,omitempty"`
+	Preemption vrrp.Preemption `json:"preemption"`
 }
 
 // Blocked reports which of a virtual router's adverts this host's firewall is dropping.

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// remedyOpening is a format: problems travel as plain text in errors, events, JSON and the messages of older releases.
+// remedyOpening is a format: problems travel as plain text in errors, events, JSON and messages between nodes.
 const remedyOpening = " (remedy: "
 
 // Remedy returns the clause that joins a remedy to the text of its problem. An empty remedy stays empty.
