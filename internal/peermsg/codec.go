@@ -17,8 +17,8 @@ const (
 	MaxRealServerAddrs = 8
 	// MaxAddresses is the largest number of addresses in Message.Addresses.
 	MaxAddresses = 256
-	// pageUnserved is the largest number of services in the field Unserved of a datagram. Message.MoreUnserved has the
-	// others, up to maxUnserved in all.
+	// pageUnserved is how many services Encode puts in a datagram's Unserved, because 0.12.0 drops a datagram with more.
+	// Message.MoreUnserved has the others, up to maxUnserved in all. decode accepts any number in either list.
 	pageUnserved = 3
 	maxUnserved  = 200
 	// MaxKeys is the largest number of proofs in Message.KeyProofs.
@@ -168,10 +168,6 @@ func decode(data []byte) (page, error) {
 	case len(p.RealServerAddrs) > MaxRealServerAddrs:
 		return page{}, fmt.Errorf("reading a peer's message: %d own addresses, but at most %d are allowed",
 			len(p.RealServerAddrs), MaxRealServerAddrs)
-	case len(p.Unserved) > pageUnserved:
-		return page{}, fmt.Errorf(
-			"reading a peer's message: %d services without real servers, but at most %d are allowed",
-			len(p.Unserved), pageUnserved)
 	case len(p.KeyProofs) > MaxKeys:
 		return page{}, fmt.Errorf("reading a peer's message: %d keys, but at most %d are allowed",
 			len(p.KeyProofs), MaxKeys)

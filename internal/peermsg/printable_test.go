@@ -74,9 +74,28 @@ func TestMessageNamesAllUnservedServices(t *testing.T) {
 	}
 	inbox := NewInbox("self")
 	for _, d := range datagrams {
+		if p, err := decode(d); err != nil || len(p.Unserved) > 3 {
+			t.Errorf("0.12.0 would drop %s (error %v)", d, err)
+		}
 		inbox.Hear(epoch, Datagram{Payload: d})
 	}
 	if got := inbox.Peers(epoch); len(got) != 1 || !got[0].Equal(&m) {
+		t.Errorf("received %+v", got)
+	}
+}
+
+func TestUnservedMayBeLongAndContinueOnTheNextPage(t *testing.T) {
+	inbox := NewInbox("self")
+	for i, services := range []string{"a b c d e", "f g h i"} {
+		m := Message{Node: "lvs2", RunID: "x", Seq: 1, Unserved: strings.Fields(services)}
+		datagram, err := marshal(page{Version: Version, Page: i, Pages: 2, Message: m})
+		if err != nil {
+			t.Fatal(err)
+		}
+		inbox.Hear(epoch, Datagram{Payload: datagram})
+	}
+	got := inbox.Peers(epoch)
+	if len(got) != 1 || strings.Join(got[0].Unserved, " ") != "a b c d e f g h i" {
 		t.Errorf("received %+v", got)
 	}
 }
