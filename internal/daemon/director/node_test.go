@@ -62,6 +62,7 @@ type testNode struct {
 	pulse      *supervisor.Pulse            // nil without heartbeats
 	memory     *os.File                     // of the supervisor; nil without one
 	network    vrrp.Network
+	release    string
 	credential bool // systemd passes the keys
 	runDir     string
 	state      string // the state folder
@@ -245,6 +246,7 @@ func (n *testNode) startDirector() {
 		Path:            cmp.Or(n.path, "haldir.toml"),
 		Load:            n.load,
 		LoadTexts:       n.loadTexts,
+		Release:         n.release,
 		Restarted:       n.restarted,
 		RunDir:          n.runDir,
 		StateDir:        n.state,

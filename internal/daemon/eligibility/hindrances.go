@@ -126,7 +126,7 @@ func Reported(r peermsg.Router) Hindrances {
 // Objections returns the reasons why a planned step, such as haldir failover, must not move a router from one node to
 // another: either the successor wouldn't take over, or clients might be worse off there. A problem that both nodes
 // share isn't an objection. Neither is a successor whose state is unknown, because only trying can show whether it
-// takes over.
+// takes over. A successor that's too old is an objection, because its messages might hide a lack.
 func (f Facts) Objections(r Router, from, to Member) Hindrances {
 	h := f.Hindrances(r, to)
 	if h.Has(hindrance.Unheard, hindrance.Silent) {
@@ -140,7 +140,11 @@ func (f Facts) Objections(r Router, from, to Member) Hindrances {
 	if to.Ineligible.Is(hindrance.LastResort) && from.Priority != vrrp.LastResort {
 		all = append(all, to.Ineligible)
 	}
-	return slices.Concat(all, f.Losses(r, from, to), f.Risks(r, from, to))
+	all = slices.Concat(all, f.Losses(r, from, to), f.Risks(r, from, to))
+	if n, _ := f.Node(to.Node); n.TooOld {
+		all = append(all, hindrance.Of(hindrance.TooOld))
+	}
+	return all
 }
 
 // Losses returns what clients would lose if a router moved from one node to another. These are the lacks that only the

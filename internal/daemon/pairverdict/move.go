@@ -33,7 +33,7 @@ func (f facts) move(r eligibility.Router) string {
 			return fmt.Sprintf("run haldir maintenance off on %s and then haldir failover on %s", other.Node, master.Node)
 		case other.CanTakeOver && len(objections) == 0:
 			return "run haldir failover on " + master.Node
-		case other.CanTakeOver && len(objections.Tolerating(hindrance.TrackerDown)) == 0:
+		case other.CanTakeOver && len(objections.Tolerating(hindrance.TrackerDown, hindrance.TooOld)) == 0:
 			return fmt.Sprintf("run haldir failover --force on %s if %s can serve even though %s",
 				master.Node, other.Node, Objection(objections[0]))
 		}

@@ -17,6 +17,7 @@ func TestRemedyNamesAMoveOnlyIfTheOtherNodeIsBetter(t *testing.T) {
 	tests := map[string]struct {
 		master, backup member
 		maintenance    bool
+		tooOld         bool
 		want           string
 	}{
 		"a dead server":  {master: member{Lack: dead}, want: failover},
@@ -31,6 +32,12 @@ func TestRemedyNamesAMoveOnlyIfTheOtherNodeIsBetter(t *testing.T) {
 			},
 			want: "run haldir failover --force on a if b can serve even though script primary is down there",
 		},
+		"an old release": {
+			master: member{Lack: dead},
+			tooOld: true,
+			want: "run haldir failover --force on a if b can serve even though " +
+				Objection(hindrance.Of(hindrance.TooOld)),
+		},
 		"a maintenance": {
 			master:      member{Lack: dead},
 			maintenance: true,
@@ -40,7 +47,7 @@ func TestRemedyNamesAMoveOnlyIfTheOtherNodeIsBetter(t *testing.T) {
 	for name, test := range tests {
 		now := time.Now()
 		nodes := []eligibility.Node{
-			{Name: "a", Here: true}, {Name: "b", LastMessage: now, Maintenance: test.maintenance},
+			{Name: "a", Here: true}, {Name: "b", LastMessage: now, Maintenance: test.maintenance, TooOld: test.tooOld},
 		}
 		master, backup := test.master, test.backup
 		master.Node, master.Master = "a", true

@@ -165,9 +165,9 @@ func (v *View) unsharedOverrides(p peermsg.Peer) []api.OtherOrder {
 	return out
 }
 
-// peerProblems adds the problems with other nodes: duplicate names, nodes that commands can't reach, and differences
-// that would matter after a takeover. directors must be the status entries for v.Peers. A sender that merely uses
-// another node's name is only reported as a duplicate.
+// peerProblems adds the problems with other nodes: duplicate names, releases that are too old, nodes that commands
+// can't reach, and differences that would matter after a takeover. directors must be the status entries for v.Peers. A
+// sender that merely uses another node's name is only reported as a duplicate.
 func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorStatus) {
 	trusted := eligibility.Trusted(v.Config, v.Masters, v.Peers)
 	for i, d := range directors {
@@ -199,6 +199,11 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			continue
 		}
 
+		if v.TooOld(d.Release) {
+			addf("%s runs haldir %s, which is too old for this node to tell whether it can serve, "+
+				"so a handover to it needs --force%s",
+				d.Node, d.Release, phrase.Remedyf("upgrade %s to %s", d.Node, eligibility.OldestRelease))
+		}
 		if !d.SameConfig {
 			v.configProblems(addf, d)
 		}
