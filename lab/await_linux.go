@@ -9,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/util/retry"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // pollEvery is the shortest interval between checks of a condition.
@@ -34,7 +35,7 @@ func Await(ctx context.Context, what string, condition func(context.Context) err
 
 // AwaitState waits until the node reports that its routers are in a state, such as "master", and returns
 // its status. It returns an error if the supervisor has ended.
-func (n *Node) AwaitState(ctx context.Context, state string) (api.Status, error) {
+func (n *Node) AwaitState(ctx context.Context, state vrrpstate.State) (api.Status, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var last api.Status
@@ -70,7 +71,7 @@ func (c *Cluster) AwaitWell(ctx context.Context) error {
 	return nil
 }
 
-func inState(status api.Status, state string) error {
+func inState(status api.Status, state vrrpstate.State) error {
 	if len(status.Routers) == 0 {
 		return errors.New("it has no virtual router")
 	}

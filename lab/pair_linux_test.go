@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -138,7 +139,7 @@ func (p *pair) mark(phase string) {
 	p.must(p.client.Mark(ctx, phase))
 }
 
-func (p *pair) awaitState(n *Node, state string) api.RouterStatus {
+func (p *pair) awaitState(n *Node, state vrrpstate.State) api.RouterStatus {
 	p.t.Helper()
 	status, err := n.AwaitState(timeoutContext(p.t, patience), state)
 	p.must(err)

@@ -20,6 +20,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/lab/traffic"
 )
 
@@ -280,9 +281,9 @@ func (p *faultyPair) checkDirector(ctx context.Context, n *Node, serving string)
 		return err
 	}
 	serves := n.Name == serving
-	state := "backup"
+	state := vrrpstate.Backup
 	if serves {
-		state = "master"
+		state = vrrpstate.Master
 	}
 	if err := inState(status, state); err != nil {
 		return fmt.Errorf("%s answers; %s: %w", serving, n.Name, err)

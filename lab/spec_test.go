@@ -194,7 +194,7 @@ func TestGeneratedConfigurationsAreLegal(t *testing.T) {
 				if s.Listen[0].Addr() != vip || !sameFamily {
 					t.Errorf("service %s is of %v and %v, want %s", s.Name, s.Listen, s.Real, vip)
 				}
-				if s.Forward != forward || s.Protocol != protocol {
+				if string(s.Forward) != forward || s.Protocol != protocol {
 					t.Errorf("service = %+v, want %s with %s", s, protocol, forward)
 				}
 				if len(s.Real) != 2 || len(s.Checks) == 0 {

@@ -353,7 +353,7 @@ func (p *pair) awaitVirtualMACLinks(master, backup *Node) {
 	p.t.Helper()
 	for n, want := range map[*Node]vrrpstate.State{master: "master", backup: "backup"} {
 		wantUp := want == vrrpstate.Master
-		p.await(n.Name+" to be "+want, func(ctx context.Context) error {
+		p.await(n.Name+" to be "+string(want), func(ctx context.Context) error {
 			status, err := n.Status(ctx)
 			if err != nil {
 				return err

@@ -89,7 +89,7 @@ func (n needs) add(service Service, server netip.AddrPort, ifname string) error 
 	n.own[own] = true
 	port := cmp.Or(server.Port(), service.Listen.Port())
 	local := netip.AddrPortFrom(server.Addr(), port)
-	switch service.Forward {
+	switch forwarding.Mode(service.Forward) {
 	case forwarding.DR:
 		if service.Redirect {
 			redirect := netif.Redirect{

@@ -211,7 +211,7 @@ func statesOfPair(status api.Status, keepalived *host) []string {
 	}
 	combinations := map[string]bool{}
 	for _, r := range status.Routers {
-		ours := r.State
+		ours := string(r.State)
 		theirName := strings.TrimSuffix(r.Name, "/ipv6")
 		other := theirs[theirName]
 		alphabetical := min(ours, other) + "+" + max(ours, other)

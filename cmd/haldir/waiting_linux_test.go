@@ -46,7 +46,7 @@ func (m *machine) awaitRouters(want map[string]string) api.Status {
 			return false
 		}
 		for _, r := range last.Routers {
-			if r.State != want[r.Name] {
+			if string(r.State) != want[r.Name] {
 				return false
 			}
 		}

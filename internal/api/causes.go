@@ -1,7 +1,7 @@
 package api
 
 // Cause is why a verdict is not OK, in a word for programs. A newer node may have more causes.
-type Cause = string
+type Cause string
 
 // The causes. docs/reference/status.md describes them.
 const (

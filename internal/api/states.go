@@ -5,11 +5,10 @@ import (
 	"slices"
 )
 
-// The types of this file decode from any word, because a newer node may have more states. They are aliases,
-// because other modules get them from lab.Node.Status, and use them as strings.
+// The types of this file decode from any word, because a newer node may have more states.
 
 // Health is the state of a real server, a check or a tracker.
-type Health = string
+type Health string
 
 // The values of Health. All but HealthUnchecked are those of package healthcheck.
 const (
@@ -19,11 +18,11 @@ const (
 	HealthUnchecked Health = "unchecked" // a real server for which no check is configured
 )
 
-// Healthy reports whether a real server is up, or counts as up because it has no check.
-func Healthy(h Health) bool { return h == HealthUp || h == HealthUnchecked }
+// Good reports whether a real server is up, or counts as up because it has no check.
+func (h Health) Good() bool { return h == HealthUp || h == HealthUnchecked }
 
 // PoolState is the state of a pool.
-type PoolState = string
+type PoolState string
 
 // The states of a pool.
 const (
@@ -42,7 +41,7 @@ const (
 )
 
 // PairState is the verdict on a pair in a word.
-type PairState = string
+type PairState string
 
 // The states of a pair or of one virtual router, from best to worst.
 const (
@@ -62,20 +61,20 @@ var severity = []PairState{
 // PairStates returns the states of a pair, from best to worst.
 func PairStates() []PairState { return slices.Clone(severity) }
 
-// ComparePairStates orders states from best to worst.
-func ComparePairStates(s, other PairState) int {
+// Compare orders states from best to worst.
+func (s PairState) Compare(other PairState) int {
 	return cmp.Compare(slices.Index(severity, s), slices.Index(severity, other))
 }
 
 // Worse reports whether s is worse than the other state.
-func Worse(s, other PairState) bool { return ComparePairStates(s, other) > 0 }
+func (s PairState) Worse(other PairState) bool { return s.Compare(other) > 0 }
 
 // PairWithdrawn is the state of a node that offers no anycast address, although nothing has failed: it starts, stops,
 // or is in maintenance.
 const PairWithdrawn PairState = "withdrawn"
 
 // AnycastState is the state of an [[anycast]] block.
-type AnycastState = string
+type AnycastState string
 
 // The states of an [[anycast]] block.
 const (

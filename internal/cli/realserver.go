@@ -108,7 +108,7 @@ func realserverCluster(cfg *config.Config) realserver.Cluster {
 		out := realserver.Service{
 			Name:     service.Name,
 			Protocol: service.Protocol,
-			Forward:  service.Forward,
+			Forward:  string(service.Forward),
 			Listen:   listen,
 			Redirect: service.Redirect,
 			Tunnel:   realserver.Tunnel(service.Attributes.Tunnel),

@@ -8,7 +8,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
-	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
@@ -185,7 +184,7 @@ func hasFamily(s config.Service, ipv4 bool) bool {
 // or in the kernel's IPVS table.
 func (e *examination) forwards(mode ipvsctl.Forward, ipv4 bool) bool {
 	configured := func(s config.Service) bool {
-		return forwarding.IPVS(s.Forward) == mode && hasFamily(s, ipv4)
+		return s.Forward.IPVS() == mode && hasFamily(s, ipv4)
 	}
 	loaded := func(s ipvsctl.LiveService) bool {
 		return slices.ContainsFunc(s.Dests, func(d ipvsctl.LiveDest) bool {

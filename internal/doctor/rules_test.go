@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -37,7 +38,7 @@ func cluster(mode string) *config.Config {
 			VRRP:      "edge",
 			Protocol:  "tcp",
 			Scheduler: "mh",
-			Forward:   mode,
+			Forward:   forwarding.Mode(mode),
 			Listen:    []netip.AddrPort{netip.AddrPortFrom(vip, 80)},
 			Real:      []config.Real{{Address: real}},
 		}},

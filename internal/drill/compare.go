@@ -87,7 +87,8 @@ func (d *Drill) otherFault(run *runState, all []api.OtherEvents) string {
 				continue
 			}
 			name := config.TrackerOf(e.Subject)
-			healthDown := e.Kind == journal.KindHealth && e.From == api.HealthUp && e.To == api.HealthDown
+			upToDown := e.From == string(api.HealthUp) && e.To == string(api.HealthDown)
+			healthDown := e.Kind == journal.KindHealth && upToDown
 			transition := e.Kind == journal.KindTransition
 			linkDown := transition && e.Reason == string(vrrp.ReasonLinkDown)
 			byTracker := transition && e.Reason == string(vrrp.ReasonTracker)
@@ -95,7 +96,7 @@ func (d *Drill) otherFault(run *runState, all []api.OtherEvents) string {
 			switch {
 			case healthDown && name != "":
 				return fmt.Sprintf("the tracker %s went down on %s", name, node.Node)
-			case byTracker && e.From != vrrpstate.Init:
+			case byTracker && e.From != string(vrrpstate.Init):
 				return fmt.Sprintf("a tracker of %s went down on %s", e.Subject, node.Node)
 			case linkDown && node.Node != d.Plan.Node && !sharedCable:
 				return fmt.Sprintf("the link of %s went down on %s", e.Subject, node.Node)

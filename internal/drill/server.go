@@ -71,7 +71,7 @@ picks one that its service can spare.`,
 // canSpare reports whether a real server is in service, and its service has enough other real servers without it.
 func canSpare(s api.ServiceStatus, real api.RealStatus) bool {
 	up := slicesx.Filter(s.Real, func(r api.RealStatus) bool {
-		healthy := api.Healthy(r.Health)
+		healthy := r.Health.Good()
 		return healthy && r.Configured != 0
 	})
 	isUp := slices.ContainsFunc(up, func(r api.RealStatus) bool {

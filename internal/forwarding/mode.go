@@ -4,8 +4,8 @@ package forwarding
 import "github.com/haldir-lb/haldir/ipvsctl"
 
 // Mode is a forwarding mode, as the configuration names it. It decodes from any word, because a newer node may have
-// more modes. It is an alias, because other modules use it as a string.
-type Mode = string
+// more modes.
+type Mode string
 
 // The modes.
 const (
@@ -16,17 +16,17 @@ const (
 )
 
 // Names returns the words that a configuration may use.
-func Names() []string { return []string{DR, TUN, NAT, SNAT} }
+func Names() []string { return []string{string(DR), string(TUN), string(NAT), string(SNAT)} }
 
 // Of returns the mode of a method in the IPVS table. It is never SNAT, and it is none of the constants for
 // ipvsctl.Local.
-func Of(method ipvsctl.Forward) Mode { return method.String() }
+func Of(method ipvsctl.Forward) Mode { return Mode(method.String()) }
 
 // IPVS returns the method that IPVS uses for a valid mode.
-func IPVS(m Mode) ipvsctl.Forward {
+func (m Mode) IPVS() ipvsctl.Forward {
 	if m == SNAT { // IPVS does not know that a rule replaces the source
 		return ipvsctl.NAT
 	}
-	method, _ := ipvsctl.ParseForward(m)
+	method, _ := ipvsctl.ParseForward(string(m))
 	return method
 }

@@ -4,8 +4,8 @@ package vrrpstate
 import "github.com/haldir-lb/haldir/vrrp"
 
 // State is the reported state of a virtual router. Unlike a vrrp.State, it can be unknown, and it decodes from any
-// word, because a newer node may have more states. It is an alias, because other modules use it as a string.
-type State = string
+// word, because a newer node may have more states.
+type State string
 
 // The states. All but Unknown are those of package vrrp.
 const (
@@ -20,7 +20,7 @@ const (
 func All() []State { return []State{Init, Backup, Master, Leaving, Unknown} }
 
 // Of returns the name of a state of the protocol.
-func Of(s vrrp.State) State { return s.String() }
+func Of(s vrrp.State) State { return State(s.String()) }
 
 // Holds reports whether a router in this state holds the addresses.
-func Holds(s State) bool { return s == Master || s == Leaving }
+func (s State) Holds() bool { return s == Master || s == Leaving }

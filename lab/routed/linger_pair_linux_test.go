@@ -82,7 +82,7 @@ func (h *host) awaitRole(state string) {
 		for _, r := range s.Routers {
 			present := r.Addresses[0].Present
 			hostFollowed := present != nil && *present == wantPresent
-			if r.State != state || !hostFollowed {
+			if string(r.State) != state || !hostFollowed {
 				return false
 			}
 		}

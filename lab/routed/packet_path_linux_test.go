@@ -60,7 +60,7 @@ func (p *lingerPair) preemptAfter(fault func()) {
 // awaitState is like awaitRole, but needs no message of the other node.
 func (h *host) awaitState(state string) {
 	h.Helper()
-	h.awaitStatus(state, func(s api.Status) bool { return s.Routers[0].State == state })
+	h.awaitStatus(state, func(s api.Status) bool { return string(s.Routers[0].State) == state })
 }
 
 func (p *lingerPair) getsFirewallLater() {

@@ -43,7 +43,9 @@ func (c Condition) Label() string {
 }
 
 // Active reports whether it's the node's job to serve the VIPs right now.
-func (c Condition) Active() bool { return c.Role == vrrpstate.Master || c.Role == api.AnycastOffered }
+func (c Condition) Active() bool {
+	return c.Role == string(vrrpstate.Master) || c.Role == string(api.AnycastOffered)
+}
 
 // PastFailure returns the failure to show under the verdict, or nil. During an outage, it would only repeat the verdict.
 func PastFailure(s api.Status) *api.Failure {

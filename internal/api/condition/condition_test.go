@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // pair returns a healthy pair as lvs1 sees it. lvs1 is master of each router.
@@ -82,14 +83,14 @@ func TestEveryCauseMarksTheRowThatItBlames(t *testing.T) {
 		t.Fatalf("found no causes: %v", err)
 	}
 	for _, match := range declared {
-		if _, listed := faults[match[1]]; !listed || !tested[match[1]] {
+		if _, listed := faults[api.Cause(match[1])]; !listed || !tested[api.Cause(match[1])] {
 			t.Errorf("the cause %s needs an entry in faults, and a case here", match[1])
 		}
 	}
 }
 
 func TestARowShowsItsOwnHindrance(t *testing.T) {
-	hindered := func(state, kind string) api.NodeRole {
+	hindered := func(state vrrpstate.State, kind string) api.NodeRole {
 		return api.NodeRole{State: state, Hindrance: "why", HindranceKind: kind}
 	}
 	tests := []struct {
@@ -171,7 +172,11 @@ func TestOnlyTheAffectedRouterLooksWrong(t *testing.T) {
 }
 
 func TestAnycastIsRedOnlyAfterAFailure(t *testing.T) {
-	tests := []struct{ verdict, state, reason, want string }{
+	tests := []struct {
+		verdict      api.PairState
+		state        api.AnycastState
+		reason, want string
+	}{
 		{api.PairOK, api.AnycastOffered, "", "offered"},
 		{api.PairWithdrawn, api.AnycastWithdrawn, "maintenance", "amber withdrawn"},
 		{api.PairNotServed, api.AnycastWithdrawn, "bird is down", "red withdrawn (can't serve)"},

@@ -59,14 +59,14 @@ func ofRole(n api.NodeRole, verdict api.PairState) Condition {
 	case kind == hindrance.Stopped && !n.Maintenance:
 		return Condition{Level: Failed, Role: roleStopped}
 	case n.State == vrrpstate.Unknown && n.Silent > 0:
-		c := Condition{Level: Failed, Role: n.State}
+		c := Condition{Level: Failed, Role: string(n.State)}
 		c.Why = "silent for " + phrase.Duration(n.Silent.Duration(), phrase.OneUnit)
 		if n.Maintenance || verdict == api.PairCutOff { // the silence is expected, or is this node's own fault
 			c.Level = Degraded
 		}
 		return c
 	case n.State == vrrpstate.Unknown:
-		return Condition{Level: Degraded, Role: n.State, Why: n.Hindrance}
+		return Condition{Level: Degraded, Role: string(n.State), Why: n.Hindrance}
 	case n.Maintenance:
 		return Condition{Level: Degraded, Role: roleMaintenance}
 	case kind == hindrance.NotLeader:
@@ -79,7 +79,7 @@ func ofRole(n api.NodeRole, verdict api.PairState) Condition {
 		return Condition{Level: Failed, Role: roleIneligible, Why: n.Hindrance}
 	}
 
-	c := Condition{Role: n.State}
+	c := Condition{Role: string(n.State)}
 	if n.Hindrance != "" {
 		c.add(problem{level: levelOf(kind), why: n.Hindrance})
 	}
@@ -188,7 +188,7 @@ func tooFewServers(s api.Status, service api.ServiceStatus) bool {
 	case api.PoolPanic:
 		return pool.Up < float64(pool.Quorum)
 	case api.PoolUnreached:
-		holds := func(r api.RouterStatus) bool { return r.Name == service.Router && vrrpstate.Holds(r.State) }
+		holds := func(r api.RouterStatus) bool { return r.Name == service.Router && r.State.Holds() }
 		return slices.ContainsFunc(s.Routers, holds)
 	}
 	return false
@@ -198,7 +198,7 @@ func tooFewServers(s api.Status, service api.ServiceStatus) bool {
 func OfAnycast(s api.Status) []Condition {
 	planned := s.Maintenance != nil || s.Pair.State == api.PairWithdrawn
 	all := slicesx.Map(s.Anycast, func(a api.AnycastStatus) Condition {
-		c := Condition{Role: a.State}
+		c := Condition{Role: string(a.State)}
 		offered := a.State == api.AnycastOffered
 		missing := absent(a.Addresses)
 		switch {

@@ -91,7 +91,7 @@ func (e Event) String() string {
 		e.Subject = tracker
 	}
 	e.To = cmp.Or(e.Role, e.To)
-	if e.Kind == KindTransition && e.From == vrrpstate.Init { // the status has no such role
+	if e.Kind == KindTransition && e.From == string(vrrpstate.Init) { // the status has no such role
 		e.From = ""
 	}
 

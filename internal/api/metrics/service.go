@@ -11,7 +11,7 @@ var (
 	realList   = listed(services, func(s *api.ServiceStatus) []api.RealStatus { return s.Real })
 	reals      = realList.labelled(realLabels, "real")
 	knownReals = reals.where(func(r *api.RealStatus) bool {
-		return api.Healthy(r.Health) || r.Health == api.HealthDown
+		return r.Health.Good() || r.Health == api.HealthDown
 	})
 	loadedReals = reals.where(func(r *api.RealStatus) bool { return r.Weight != nil })
 	realStats   = optional(reals, func(r *api.RealStatus) *api.Stats { return r.Stats })

@@ -48,7 +48,7 @@ func interfaceDropCounts(i *api.InterfaceStatus) map[string]uint64 { return i.Dr
 func visitStates(r *api.RouterStatus, visit visitor[bool]) {
 	for _, state := range vrrpstate.All() {
 		current := r.State == state
-		visit(current, state)
+		visit(current, string(state))
 	}
 }
 

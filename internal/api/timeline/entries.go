@@ -93,7 +93,7 @@ func (r *Row) isRoleChange() bool {
 
 // isMove reports whether this node gained or lost VIPs.
 func (r *Row) isMove() bool {
-	changesHolder := r.Kind == journal.KindTransition && vrrpstate.Holds(r.From) != vrrpstate.Holds(r.To)
+	changesHolder := r.Kind == journal.KindTransition && vrrpstate.State(r.From).Holds() != vrrpstate.State(r.To).Holds()
 	return changesHolder || r.Kind == journal.KindAnycast
 }
 
@@ -106,9 +106,9 @@ func classOf(r *Row) class {
 	switch {
 	case r.Takeover != nil:
 		return failure
-	case r.Kind == journal.KindHealth && r.From == api.HealthUnknown && r.To == api.HealthUp: // a first result
+	case r.is(journal.KindHealth, string(api.HealthUp)) && r.From == string(api.HealthUnknown): // a first result
 		return effect
-	case r.is(journal.KindHealth, api.HealthUp), r.is(journal.KindPool, api.PoolOK),
+	case r.is(journal.KindHealth, string(api.HealthUp)), r.is(journal.KindPool, string(api.PoolOK)),
 		r.is(journal.KindSplitBrain, splitBrainOver), r.is(journal.KindFirewall, firewallOpen):
 		return recovery
 	case r.is(journal.KindStart, nodeStarted):

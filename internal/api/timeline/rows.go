@@ -47,7 +47,7 @@ func Rows(events []journal.Event) (rows []*Row) {
 
 // finishHandover adds a transition to the row if it completes the handover that began there, and reports that.
 func (r *Row) finishHandover(e journal.Event) bool {
-	if r.To != vrrpstate.Leaving || e.From != vrrpstate.Leaving || e.To == vrrpstate.Master {
+	if r.To != string(vrrpstate.Leaving) || e.From != string(vrrpstate.Leaving) || e.To == string(vrrpstate.Master) {
 		return false
 	}
 	took := e.At.Sub(r.At).Round(time.Millisecond)
@@ -68,8 +68,8 @@ func (r *Row) explain(latest map[string]*Row) bool {
 		if move == nil || move.Takeover != nil || r.At.Sub(move.ended) > takeoverDelay {
 			continue
 		}
-		held := vrrpstate.Holds(vrrpstate.State(move.From))
-		holds := vrrpstate.Holds(vrrpstate.State(move.To))
+		held := vrrpstate.State(move.From).Holds()
+		holds := vrrpstate.State(move.To).Holds()
 		if held != holds && holds == r.Takeover.Gained {
 			move.Takeover = r.Takeover
 			last = move

@@ -172,16 +172,16 @@ func serves(router api.RouterStatus) (whyNot string, ok bool) {
 	for _, a := range router.Addresses {
 		missing := a.Present != nil && !*a.Present
 		if missing {
-			return router.State + ", without " + a.Address, false
+			return string(router.State) + ", without " + a.Address, false
 		}
 	}
 	// While the speaker is replaced, the state is unknown, and the addresses stay.
 	keepsAddresses := router.State == vrrpstate.Unknown && len(router.Addresses) > 0
 	if router.State != vrrpstate.Master && !keepsAddresses {
-		return router.State, false
+		return string(router.State), false
 	}
 	if router.Moved != nil && !router.Moved.Here {
-		return router.State + ", without " + strings.Join(router.Moved.Addresses, ", "), false
+		return string(router.State) + ", without " + strings.Join(router.Moved.Addresses, ", "), false
 	}
 	return "", true
 }

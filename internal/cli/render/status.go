@@ -209,7 +209,7 @@ func renderService(b *strings.Builder, s api.ServiceStatus, now time.Time, p Pai
 	case api.PoolOK, api.PoolUndecided, "": // there is no problem to show
 	default:
 		weights := fmt.Sprintf("weight %v of %v is up, quorum %d", pool.Up, pool.All, pool.Quorum)
-		fmt.Fprintf(b, "  %s %s\n", p.bad(pool.State), p.faint(weights))
+		fmt.Fprintf(b, "  %s %s\n", p.bad(string(pool.State)), p.faint(weights))
 	}
 	for _, r := range s.Real {
 		renderReal(b, r, now, p)

@@ -18,7 +18,7 @@ func Checks(report api.ChecksReport, p Paint) string {
 			b.WriteByte('\n')
 		}
 		users := p.faint("used by " + strings.Join(c.Services, ", "))
-		health := p.health(c.Health, c.Health)
+		health := p.health(c.Health, string(c.Health))
 		fmt.Fprintf(&b, "%s %s for %s  %s\n", p.head(c.Target), health, Age(c.Since, report.At), users)
 		if c.Checked != nil {
 			took := c.Duration.Duration().Round(10 * time.Microsecond)

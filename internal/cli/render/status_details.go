@@ -144,7 +144,7 @@ func trackerState(t api.TrackerStatus) string {
 	case t.Leader && t.State == api.HealthUp:
 		return "leader"
 	}
-	return t.State
+	return string(t.State)
 }
 
 // paintTracker colors a text by the state of a tracker. On a healthy replica it has no color.

@@ -14,7 +14,7 @@ import (
 func conditionOf(rows []condition.Node, node string, state vrrpstate.State) condition.Condition {
 	n, found := slicesx.Find(rows, func(n condition.Node) bool { return n.Node == node && n.State == state })
 	if !found {
-		return condition.Condition{Level: condition.Degraded, Role: state}
+		return condition.Condition{Level: condition.Degraded, Role: string(state)}
 	}
 	return n.Condition
 }

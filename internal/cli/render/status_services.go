@@ -84,7 +84,7 @@ func serverRows(s api.ServiceStatus, now time.Time, p Paint) []serverRow {
 func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) serverRow {
 	row := serverRow{
 		name:   r.Address.String(),
-		state:  r.Health,
+		state:  string(r.Health),
 		paint:  p.good,
 		weight: r.Weight,
 		active: r.Active,
@@ -112,7 +112,7 @@ func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) server
 		}
 		notes = append(notes, note)
 	case takenOut: // the row already shows the override
-	case !api.Healthy(r.Health):
+	case !r.Health.Good():
 		row.paint = p.warning
 		notes = append(notes, cmp.Or(r.Reason, "not checked yet"))
 	case s.Pool.State == api.PoolUnreached:

@@ -18,7 +18,7 @@ type method struct {
 }
 
 func (m method) String() string {
-	return strings.TrimSpace(strings.ToUpper(m.forward) + " " + m.tunnel)
+	return strings.TrimSpace(strings.ToUpper(string(m.forward)) + " " + m.tunnel)
 }
 
 // method returns the method of the last valid line.
@@ -26,7 +26,7 @@ func (t *translator) method(lines []*statement) method {
 	line := t.lastValid(lines, "NAT, DR or TUN", func(line *statement) bool {
 		return slices.Contains([]string{"NAT", "DR", "TUN"}, line.arg(0))
 	})
-	plain := method{forward: strings.ToLower(line.arg(0))}
+	plain := method{forward: forwarding.Mode(strings.ToLower(line.arg(0)))}
 	if plain.forward != forwarding.TUN {
 		return plain
 	}
@@ -116,7 +116,7 @@ func (t *translator) forwarding(s *statement, svc *service, reals []*server, sor
 	}
 
 	svc.forward = chosen.forward
-	svc.text(s.Place, "forward", svc.forward)
+	svc.text(s.Place, "forward", string(svc.forward))
 	if chosen.tunnel == "" {
 		return
 	}

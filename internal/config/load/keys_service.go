@@ -79,7 +79,7 @@ var serviceKeys = newSection("[[service]]",
 		kind:   oneOf(forwarding.Names()),
 		preset: `"dr"`,
 		sample: `"snat"`,
-		ptr:    ptrOf(func(s *config.Service) *string { return &s.Forward }),
+		ptr:    ptrOf(func(s *config.Service) *string { return (*string)(&s.Forward) }),
 		help: "How the director forwards packets to the real servers:\n\n" +
 			`* "dr" (direct routing) has the real servers reply directly to clients. They must be on the director's ` +
 			"network and have the VIP configured too, which `haldir realserver run` does for you.\n" +
@@ -229,10 +229,10 @@ var serviceKeys = newSection("[[service]]",
 	},
 	key{
 		name:   "on_failure",
-		kind:   oneOf{config.RemoveOnFailure, config.DrainOnFailure, config.QuiesceOnFailure},
+		kind:   oneOf{string(config.RemoveOnFailure), string(config.DrainOnFailure), string(config.QuiesceOnFailure)},
 		preset: `"remove"`,
 		sample: `"drain"`,
-		ptr:    ptrOf(func(s *config.Service) *string { return &s.Pool.OnFailure }),
+		ptr:    ptrOf(func(s *config.Service) *string { return (*string)(&s.Pool.OnFailure) }),
 		help: "What happens to a real server's existing connections when it goes down. It gets no new connections " +
 			"in any case.\n\n" +
 			"* \"remove\" cuts them, so that clients reconnect to another server.\n" +

@@ -287,7 +287,7 @@ func TestExamples(t *testing.T) {
 		}
 		forward, _, _ := strings.Cut(filepath.Base(file), "-")
 		for _, s := range c.Services {
-			if s.Forward != forward {
+			if string(s.Forward) != forward {
 				t.Errorf("%s: service %s has forward %q", file, s.Name, s.Forward)
 			}
 		}

@@ -37,7 +37,7 @@ type loggedVerdict struct {
 func (logger *Logger) NewVerdict(v nodeview.View, f eligibility.Facts, c pairverdict.Change) {
 	last := &logger.verdict
 	// If the verdict has only improved, the operator has already been warned and needs no second warning.
-	isNews := last.state == "" || api.Worse(c.State, last.state) || last.warningDeferred
+	isNews := last.state == "" || c.State.Worse(last.state) || last.warningDeferred
 	alarming := c.State != api.PairOK && isNews
 	*last = loggedVerdict{state: c.State, since: v.Now}
 	level := slog.LevelInfo
@@ -68,7 +68,7 @@ func (logger *Logger) Verdict(v nodeview.View, f eligibility.Facts, present pair
 // writeVerdict logs a verdict at the given level, naming the virtual routers and VIPs that it's about.
 func (logger *Logger) writeVerdict(v nodeview.View, f eligibility.Facts, level slog.Level, c pairverdict.Change) {
 	s := newSentence(level, "verdict",
-		attr{"state", c.State}, attr{"text", c.Text}, attr{"remedy", c.Remedy}, attr{"before", c.Before()})
+		attr{"state", string(c.State)}, attr{"text", c.Text}, attr{"remedy", c.Remedy}, attr{"before", c.Before()})
 	l := line{sentence: s}
 	for _, r := range concerned(v, f, c.State) {
 		l.routers = append(l.routers, r.Name)
@@ -78,7 +78,7 @@ func (logger *Logger) writeVerdict(v nodeview.View, f eligibility.Facts, level s
 }
 
 // outage reports whether clients may be failing while the pair is in state s.
-func outage(s api.PairState) bool { return api.Worse(s, api.PairNotRedundant) }
+func outage(s api.PairState) bool { return s.Worse(api.PairNotRedundant) }
 
 // levelOf returns the log level for a bad verdict that no planned step explains.
 func levelOf(s api.PairState) slog.Level {

@@ -139,11 +139,11 @@ func (s *Step) report(name string, before, next nodeview.Offer) {
 	e := journal.Event{
 		Kind:    journal.KindAnycast,
 		Subject: name,
-		To:      next.State,
+		To:      string(next.State),
 		Reason:  next.Why,
 	}
 	if before.State != next.State {
-		e.From = before.State
+		e.From = string(before.State)
 	}
 	s.Events = append(s.Events, e)
 }

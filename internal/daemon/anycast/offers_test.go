@@ -236,7 +236,7 @@ func TestPoolThatServesWithoutHealthyServersKeepsTheOffer(t *testing.T) {
 		api.PoolPanic: "panic = '50%'\n",
 	}
 	for state, setting := range tests {
-		t.Run(state, func(t *testing.T) {
+		t.Run(string(state), func(t *testing.T) {
 			m := offering(t, block+web+setting)
 			m.setHealth(healthcheck.Down, rs1, rs2)
 			m.want(api.AnycastOffered, "", "address", "route", "service")

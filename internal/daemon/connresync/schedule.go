@@ -24,7 +24,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/timex"
-	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // settleTime is how long to wait after another node reports a change before sending it the connection table. Its kernel
@@ -123,7 +122,7 @@ func (s Schedule) Bound(now time.Time, unsettled bool) Schedule {
 func receiverOf(p *peermsg.Peer) receiver {
 	r := receiver{checked: len(p.Unchecked) == 0}
 	for i := range p.Routers {
-		if state := p.Routers[i].State; vrrpstate.Holds(state) {
+		if state := p.Routers[i].State; state.Holds() {
 			r.serving++
 		}
 	}

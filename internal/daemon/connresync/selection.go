@@ -8,7 +8,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
-	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/connsync"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -44,7 +43,7 @@ func Select(v nodeview.View, lingering desired.Lingering) Selection {
 			continue
 		}
 		l := listener{
-			Service:  connsync.Service{Forward: forwarding.IPVS(s.Forward), FWMark: s.FWMark, Persistence: s.Persistence},
+			Service:  connsync.Service{Forward: s.Forward.IPVS(), FWMark: s.FWMark, Persistence: s.Persistence},
 			key:      key,
 			protocol: desired.ProtocolOf(s),
 			ranges:   s.RangesAt(listen),

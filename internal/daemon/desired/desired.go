@@ -12,7 +12,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
-	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/snat"
@@ -324,7 +323,7 @@ func forwardBy(s *config.Service, real *config.Real) ipvsctl.Forward {
 	if real.Local() {
 		return ipvsctl.Local
 	}
-	return forwarding.IPVS(s.Forward)
+	return s.Forward.IPVS()
 }
 
 // dummyAddress is the IPv4 dummy address (RFC 7600, section 4.8). A virtual router without VIPs advertises it, because

@@ -336,7 +336,7 @@ func drawMember(t *rapid.T) member {
 func drawPolicy(t *rapid.T) config.Pool {
 	quorum := rapid.IntRange(1, 100000).Draw(t, "quorum")
 	hysteresis := rapid.IntRange(0, quorum-1).Draw(t, "hysteresis")
-	onFailure := rapid.SampledFrom([]string{"remove", "quiesce"}).Draw(t, "on_failure")
+	onFailure := rapid.SampledFrom([]config.OnFailure{"remove", "quiesce"}).Draw(t, "on_failure")
 	slowStartSeconds := rapid.IntRange(0, 60).Draw(t, "slow_start")
 	panicPercent := rapid.IntRange(0, 100).Draw(t, "panic")
 	policy := config.Pool{

@@ -35,7 +35,7 @@ func reachTarget(s *config.Service, real *config.Real, listen netip.AddrPort) (h
 	}
 	at := netip.AddrPortFrom(dest.Address, dest.Port)
 	return healthcheck.Target{
-		ID:          s.Forward + " " + listen.String() + " to " + at.String(),
+		ID:          string(s.Forward) + " " + listen.String() + " to " + at.String(),
 		Type:        vipprobe.Type,
 		Options:     way.Options(),
 		Address:     listen,

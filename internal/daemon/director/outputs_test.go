@@ -45,7 +45,7 @@ func TestAllOutputsAgreeOnEachCause(t *testing.T) {
 		if !slices.Contains(played, cause) {
 			t.Errorf("no incident has the cause %s", cause)
 		}
-		if !strings.Contains(section, "\n| `"+cause+"` |") {
+		if !strings.Contains(section, "\n| `"+string(cause)+"` |") {
 			t.Errorf("the reference lacks the cause %s", cause)
 		}
 	}
@@ -56,7 +56,7 @@ func declaredCauses(t *testing.T) (all []api.Cause) {
 	source, err := os.ReadFile("../../api/causes.go")
 	testenv.Must(t, err)
 	for _, match := range regexp.MustCompile(`= "(.*)"`).FindAllSubmatch(source, -1) {
-		all = append(all, string(match[1]))
+		all = append(all, api.Cause(match[1]))
 	}
 	if len(all) == 0 {
 		t.Fatal("no causes are declared there")
@@ -91,8 +91,8 @@ func compareOutputs(t *testing.T, o director.Outputs, want director.Expected) {
 		value, _ := decoded.Pair[name].(string)
 		return value
 	}
-	sameCause := field("cause") == want.Cause && field("cause_node") == want.Node
-	if field("state") != want.State || !sameCause || !strings.Contains(field("remedy"), want.Remedy) {
+	sameCause := field("cause") == string(want.Cause) && field("cause_node") == want.Node
+	if field("state") != string(want.State) || !sameCause || !strings.Contains(field("remedy"), want.Remedy) {
 		t.Fatalf("the JSON has %v, want %+v", decoded.Pair, want)
 	}
 
@@ -116,8 +116,8 @@ func compareOutputs(t *testing.T, o director.Outputs, want director.Expected) {
 		wantLine("the hook of a node without an alarm", hook, "")
 		return
 	}
-	wantLine("the hook", hook, "HALDIR_STATE="+strings.ToUpper(want.State))
-	wantLine("the hook", hook, "HALDIR_CAUSE="+want.Cause)
+	wantLine("the hook", hook, "HALDIR_STATE="+strings.ToUpper(string(want.State)))
+	wantLine("the hook", hook, "HALDIR_CAUSE="+string(want.Cause))
 	wantLine("the hook", hook, "HALDIR_CAUSE_NODE="+want.Node)
 	wantLine("the hook", hook, "HALDIR_REASON="+field("text"))
 	wantLine("the hook", hook, "HALDIR_DETAIL="+field("remedy"))

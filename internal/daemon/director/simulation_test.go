@@ -368,7 +368,7 @@ func (s *simulation) checkEventsAgree() {
 	for _, n := range s.both {
 		status, err := n.director.backend.Status(s.Context())
 		testenv.Must(s, err)
-		if logged := n.lastVerdict(); logged != status.Pair.State {
+		if logged := n.lastVerdict(); logged != string(status.Pair.State) {
 			s.fail("the last event of %s has the verdict %q, but its status %q", n.name, logged, status.Pair.Text)
 		}
 	}

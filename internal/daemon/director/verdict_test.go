@@ -108,7 +108,7 @@ func TestAFaultThatOutlastsAMaintenanceIsSent(t *testing.T) {
 
 		breakInMaintenance()
 		bothSend("a lasting fault", "Not redundant: .* is down on lvs2.* Remedy: .*port 80 on lvs2")
-		if got := one.chat.variable("HALDIR_CAUSE"); got != api.CauseTracker {
+		if got := one.chat.variable("HALDIR_CAUSE"); got != string(api.CauseTracker) {
 			t.Errorf("the cause is %q", got)
 		}
 		bothSend("more time", "")

@@ -106,7 +106,7 @@ func verdictEvent(s Subject, c pairverdict.Change) Event {
 		e.Old = State(c.Previous.State)
 		e.Detail = c.Remedy
 		e.Cause = c.Cause
-	case api.Worse(c.State, api.PairDiffers):
+	case c.State.Worse(api.PairDiffers):
 		e.State = PeerLost
 	default:
 		e.State = PeerBack

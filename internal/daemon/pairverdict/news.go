@@ -37,9 +37,9 @@ func NewsOf(changed, unchanged []Part, pair api.PairState, since time.Time) *New
 	}
 	for _, state := range slices.Backward(api.PairStates()) {
 		if state != worst.State {
-			news.Text += phrase.IfSet(" Now "+state+": %s.", names(changed, state))
+			news.Text += phrase.IfSet(" Now "+string(state)+": %s.", names(changed, state))
 		}
 	}
-	news.Text += phrase.IfSet(" Still "+pair+": %s.", names(unchanged, pair))
+	news.Text += phrase.IfSet(" Still "+string(pair)+": %s.", names(unchanged, pair))
 	return news
 }

@@ -32,7 +32,7 @@ type Part struct {
 func Parts(known eligibility.Facts, v Verdict) []Part {
 	f := facts{known}
 	unserved := f.unserved(v.By)
-	allWell := !api.Worse(v.State, api.PairDiffers)
+	allWell := !v.State.Worse(api.PairDiffers)
 	anyServed := false
 	var parts []Part
 	for _, r := range f.Routers {
@@ -54,7 +54,7 @@ func Parts(known eligibility.Facts, v Verdict) []Part {
 
 func (f facts) routerPart(r eligibility.Router) Part {
 	found := f.examine(&r, mastersOf(r, nil))
-	if !api.Worse(found.state, api.PairDiffers) {
+	if !found.state.Worse(api.PairDiffers) {
 		return Part{Name: r.Name, State: api.PairOK}
 	}
 	line := found.sentence(r.Name, r.Address, false /* named */)

@@ -20,7 +20,7 @@ func TestEachPartHasItsOwnStateAndRemedy(t *testing.T) {
 	f.Nodes[1].Unserved = []string{"web"}
 	f.Nodes[1].OtherConfig = true
 	parts := Parts(f, Judge(f))
-	got := slicesx.Map(parts, func(p Part) string { return p.Name + ": " + p.State })
+	got := slicesx.Map(parts, func(p Part) string { return p.Name + ": " + string(p.State) })
 	want := []string{
 		"service web: not served", "service mail: ok", "edge: ok", "inside: not served", "node lvs1: ok", "node lvs2: ok",
 	}

@@ -15,11 +15,12 @@ func TestLastFailureComesFromTheEvents(t *testing.T) {
 	takeover := func(age time.Duration, move string) journal.Event {
 		return journal.Event{Kind: journal.KindTakeover, At: noon.Add(-age), Reason: move + " after a failure: x"}
 	}
-	master := journal.Event{Kind: journal.KindTransition, To: vrrpstate.Master}
-	backup := journal.Event{Kind: journal.KindTransition, To: vrrpstate.Backup}
+	master := journal.Event{Kind: journal.KindTransition, To: string(vrrpstate.Master)}
+	backup := journal.Event{Kind: journal.KindTransition, To: string(vrrpstate.Backup)}
 	start := journal.Event{Kind: journal.KindStart, At: noon, To: NodeStarted}
 	verdict := func(from, to api.PairState) journal.Event {
-		return journal.Event{Kind: journal.KindPair, At: noon, From: from, To: to, Reason: "The pair is " + to + "."}
+		reason := "The pair is " + string(to) + "."
+		return journal.Event{Kind: journal.KindPair, At: noon, From: string(from), To: string(to), Reason: reason}
 	}
 	outage := verdict(api.PairOK, api.PairNotServed)
 	recovery := verdict(api.PairNotServed, api.PairOK)
@@ -56,7 +57,8 @@ func TestLastFailureComesFromTheEvents(t *testing.T) {
 
 func TestAnOutageClaimsOnlyALengthThatWeKnow(t *testing.T) {
 	verdict := func(from, to api.PairState) journal.Event {
-		e := journal.Event{Kind: journal.KindPair, At: noon, From: from, To: to, Reason: "Verdict " + to + "."}
+		reason := "Verdict " + string(to) + "."
+		e := journal.Event{Kind: journal.KindPair, At: noon, From: string(from), To: string(to), Reason: reason}
 		if from != "" {
 			previous := pairverdict.Period{State: from, Since: noon.Add(-24 * time.Second)}
 			e.Detail = "Before: " + pairverdict.Change{Since: noon, Previous: previous}.Before() + "."

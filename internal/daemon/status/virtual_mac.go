@@ -45,7 +45,7 @@ func (v *View) virtualMAC(r config.VRRP) *api.VirtualMAC {
 // hasn't released them yet.
 func virtualMACProblem(r api.RouterStatus, releasing bool) string {
 	m := r.VirtualMAC
-	holds := vrrpstate.Holds(r.State) || releasing
+	holds := r.State.Holds() || releasing
 	switch {
 	case m == nil:
 		return ""

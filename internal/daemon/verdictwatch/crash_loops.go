@@ -56,7 +56,7 @@ func (c crashLoops) hold(
 			key := failure{p.Name, level}
 			// If a node is in maintenance or its messages are lost, that explains the missing redundancy.
 			noCrash := level == api.PairNotRedundant && nodeIsOut
-			reportedAnyway := !api.Worse(level, reported.stateOf(p.Name)) && !c[key].loops(steady)
+			reportedAnyway := !level.Worse(reported.stateOf(p.Name)) && !c[key].loops(steady)
 			if noCrash || reportedAnyway {
 				delete(c, key)
 				continue
@@ -68,7 +68,7 @@ func (c crashLoops) hold(
 			held := s.failed
 			held.Text += " This comes and goes."
 			parts[i] = held
-			if !api.Worse(v.State, held.State) {
+			if !v.State.Worse(held.State) {
 				v.State = held.State
 				v.Cause = held.Cause
 				v.Text = held.Text
@@ -83,7 +83,7 @@ func (c crashLoops) hold(
 func (c crashLoops) record(p pairverdict.Part, level api.PairState, now time.Time, steady time.Duration) *series {
 	key := failure{p.Name, level}
 	s := c[key]
-	if api.Worse(level, p.State) {
+	if level.Worse(p.State) {
 		if s != nil && !s.began.IsZero() {
 			s.end(now, steady)
 		}

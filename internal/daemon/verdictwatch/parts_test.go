@@ -24,7 +24,7 @@ func play(w *Watch, routers ...string) (texts []string) {
 	v.Config.VRRP[0].Interval = time.Second
 	for second := -20; second < 200; second++ {
 		v.Now = v.Now.Add(time.Second)
-		present := pairverdict.Verdict{State: api.PairOK, Text: api.PairOK}
+		present := pairverdict.Verdict{State: api.PairOK, Text: "ok"}
 		var parts []pairverdict.Part
 		for i, course := range routers {
 			letter := course[min(max(second, 0), len(course)-1)]
@@ -33,11 +33,12 @@ func play(w *Watch, routers ...string) (texts []string) {
 				parts = append(parts, pairverdict.Part{Name: "node", State: state, IsNode: true, Implied: true})
 			}
 			if exists {
-				router := pairverdict.Part{Name: fmt.Sprint("r", i), State: state, Text: state + ".", CheckFails: letter != 's'}
+				text := string(state) + "."
+				router := pairverdict.Part{Name: fmt.Sprint("r", i), State: state, Text: text, CheckFails: letter != 's'}
 				parts = append(parts, router)
 			}
-			if api.Worse(state, present.State) {
-				present = pairverdict.Verdict{State: state, Text: state}
+			if state.Worse(present.State) {
+				present = pairverdict.Verdict{State: state, Text: string(state)}
 			}
 		}
 		if c, changed := w.Record(v, present, parts); c.News != nil {

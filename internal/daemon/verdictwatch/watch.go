@@ -183,7 +183,7 @@ func (w *Watch) news(v nodeview.View, parts []pairverdict.Part, steady time.Dura
 func (w *Watch) hasLasted(
 	v nodeview.View, next pairverdict.Period, reported api.PairState, steady time.Duration,
 ) bool {
-	mayBeForgotten := api.Worse(reported, next.State) && v.Now.Sub(w.replaced) < relearning
+	mayBeForgotten := reported.Worse(next.State) && v.Now.Sub(w.replaced) < relearning
 	// A node that has just been cut off still believes the other node's last message, which says that it's backup,
 	// although that node may have taken over since.
 	outdated := func(p peermsg.Peer) bool { return p.Last.Before(next.Since) && !p.Silent(v.Now) }

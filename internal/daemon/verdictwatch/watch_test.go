@@ -82,7 +82,7 @@ func TestWhenAVerdictIsDue(t *testing.T) {
 func lastingChanges(w *Watch, v *nodeview.View, state api.PairState, seconds int) (all []string) {
 	for range seconds {
 		if c, changed := w.Record(*v, pairverdict.Verdict{State: state}, nil); changed {
-			all = append(all, c.State+"; "+c.Before())
+			all = append(all, string(c.State)+"; "+c.Before())
 		}
 		v.Now = v.Now.Add(time.Second)
 	}
