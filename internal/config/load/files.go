@@ -175,9 +175,12 @@ func (s *source) read(from string) error {
 	if text.Len() > maxFileSize {
 		return fmt.Errorf("%s is larger than %d MiB", s.name, maxFileSize>>20)
 	}
-	s.Text = safetext.Decode(text.String())
+	s.Text = configText(text.String())
 	return nil
 }
+
+// configText returns the text of a config file. TOML has no use for a lone carriage return, so it can only end a line.
+func configText(file string) string { return safetext.Newlines(safetext.Decode(file)) }
 
 // parseSource parses one file. If that fails, it reports why and returns nil.
 func parseSource(src *source, found *collector) *table {

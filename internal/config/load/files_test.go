@@ -138,6 +138,7 @@ func TestFilesAreReadHoweverTheyWereSaved(t *testing.T) {
 		"UTF-16, big-endian":  string(big),
 		"lines of Windows":    strings.ReplaceAll(minimal, "\n", "\r\n"),
 		"lines of an old Mac": strings.ReplaceAll(minimal, "\n", "\r"),
+		"mixed line ends":     strings.ReplaceAll(minimal, "\n", "\r") + "# appended\n",
 	}
 	for name, text := range tests {
 		path := writeTempFile(t, mainFile, text)

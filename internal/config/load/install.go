@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
@@ -131,7 +130,7 @@ func installText(t config.Text, made Backups) (undo func() error, err error) {
 	if err != nil {
 		return nothingToUndo, err
 	}
-	if safetext.Decode(string(before)) == t.Text {
+	if configText(string(before)) == t.Text {
 		return nothingToUndo, nil
 	}
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 // The files of another host replace those of this one. Each replaced file is kept as
@@ -44,7 +43,7 @@ func TestInstalledFilesReplaceAllOthers(t *testing.T) {
 	}
 	files, err := Placed(dir, []config.Text{
 		{Name: "/srv/haldir.toml", Text: "new"},
-		{Name: "/srv/conf.d/20-same.toml", Text: safetext.Decode("same\r")},
+		{Name: "/srv/conf.d/20-same.toml", Text: configText("same\r")},
 		{Name: "/srv/conf.d/30-more.toml", Text: "more"},
 	})
 	if err != nil {

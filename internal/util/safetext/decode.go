@@ -1,33 +1,22 @@
 package safetext
 
 import (
-	"encoding/binary"
 	"strings"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
-// Decode converts the text of a file as editors save it. It removes a byte-order mark, and decodes UTF-16 if the mark
-// indicates that. If the lines end only in carriage returns, it replaces these with newlines.
+// Decode removes a byte order mark from the text of a file, and decodes UTF-16 if the mark says so. Text without a mark
+// stays as it is, byte for byte.
 func Decode(text string) string {
-	var order binary.ByteOrder
-	switch {
-	case strings.HasPrefix(text, "\xff\xfe"):
-		order = binary.LittleEndian
-	case strings.HasPrefix(text, "\xfe\xff"):
-		order = binary.BigEndian
-	}
-	isUTF16 := order != nil && len(text)%2 == 0
-	if isUTF16 {
-		units := make([]uint16, len(text)/2)
-		for i := range units {
-			pair := text[2*i : 2*i+2]
-			units[i] = order.Uint16([]byte(pair))
-		}
-		text = string(utf16.Decode(units))
-	}
-	text = strings.TrimPrefix(text, "\ufeff")
-	if strings.Contains(text, "\r") && !strings.Contains(text, "\n") {
-		text = strings.ReplaceAll(text, "\r", "\n")
-	}
-	return text
+	decoded, _, _ := transform.String(unicode.BOMOverride(transform.Nop), text) // these transformers never fail
+	return decoded
 }
+
+// lineEnds lists CRLF first, so that only a carriage return on its own is replaced.
+var lineEnds = strings.NewReplacer("\r\n", "\r\n", "\r", "\n")
+
+// Newlines replaces each carriage return that isn't part of a CRLF with a newline. Use it only for formats in which
+// such a carriage return can't be data, so never for a password.
+func Newlines(text string) string { return lineEnds.Replace(text) }

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 // Key is one of the keys that two nodes share. Anyone who has the key can control both nodes.
@@ -103,7 +104,7 @@ func readKeys(dir string) ([]Key, error) {
 		if err != nil {
 			return nil, err
 		}
-		keys, err := parseKeys(string(text))
+		keys, err := parseKeys(safetext.Newlines(string(text)))
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w%s", path, err, phrase.Remedy("copy the file from the other node"))
 		}

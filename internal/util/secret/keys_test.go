@@ -38,6 +38,7 @@ func TestKeysOfAFile(t *testing.T) {
 		},
 		"from Windows":      {text: "\xff\xfe" + utf16("7 "+upperCaseKey+"\r\n"), ids: []uint8{7}},
 		"a byte-order mark": {text: "\ufeff7 " + hexKey, ids: []uint8{7}},
+		"carriage returns":  {text: "# two\r7 " + hexKey + "\r8 " + hexKey + "\r", ids: []uint8{7, 8}},
 		"empty":             {"", "the file has no key", nil},
 		"cut":               {"7 " + hexKey[:62], "line 1: the key is not 32 to 64 octets", nil},
 		"65 digits":         {"7 " + hexKey + "5", "line 1: the key is not 32 to 64 octets", nil},

@@ -15,6 +15,8 @@ func TestResolveSecret(t *testing.T) {
 		"s3cret":                           "s3cret",
 		"s3cret\n":                         "s3cret",
 		" s3cret\r\n":                      " s3cret",
+		"s3cret\r":                         "s3cret",
+		"s3\rcret":                         "s3\rcret",
 		"two\nlines\n":                     "two\nlines",
 		"":                                 "is empty",
 		"\n":                               "is empty",
