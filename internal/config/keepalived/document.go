@@ -146,6 +146,7 @@ type lineOrigin struct {
 
 // line writes text, which may have several lines, and records its origin.
 func (w *document) line(text string, asComment bool, origin lineOrigin) {
+	text = strings.ToValidUTF8(text, "\ufffd") // a comment may quote keepalived.conf, and TOML has to be UTF-8
 	for part := range strings.SplitSeq(text, "\n") {
 		lineNumber := len(w.origins) + 1
 		w.origins[lineNumber] = origin

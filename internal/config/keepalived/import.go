@@ -165,6 +165,9 @@ func parseSource(files fs.FS, s Source, node string, ns *notes) (*translator, []
 		if slices.ContainsFunc(r.lines, addsIPVSService) {
 			hint = "for a table saved by ipvsadm-save, use haldir import ipvsadm"
 		}
+		if slices.ContainsFunc(r.lines, func(l line) bool { return strings.Contains(l.text, "\x00") }) {
+			hint = "it contains NUL bytes, so if it's text, save it as UTF-8"
+		}
 		return nil, nil, fmt.Errorf("%s: not a keepalived configuration: %s", s.Name, hint)
 	}
 	if isSample(root) {

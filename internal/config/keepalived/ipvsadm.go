@@ -22,11 +22,14 @@ func ImportIPVS(name string, table io.Reader) (*Result, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading %s: %w", name, err)
 	}
+	lines, err := decode(name, data)
+	if err != nil {
+		return nil, err
+	}
 	t := &translator{notes: &notes{}}
 	var services []*statement
 	serviceByKey := map[string]*statement{}
 	var firstNameErr error // of the first line with a name instead of a number
-	lines := decode(data)
 	for i, text := range lines {
 		at := Place{name, i + 1}
 		words := command([]string{uncomment(text)})

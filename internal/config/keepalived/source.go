@@ -76,7 +76,10 @@ func (r *reader) read(name, shown string) error {
 	r.fileStack = append(r.fileStack, name)
 	defer func() { r.fileStack = r.fileStack[:len(r.fileStack)-1] }()
 
-	lines := decode(data)
+	lines, err := decode(shown, data)
+	if err != nil {
+		return err
+	}
 	for i := 0; i < len(lines); i++ {
 		at := Place{shown, i + 1}
 		text := strings.TrimSpace(uncomment(lines[i]))
@@ -91,6 +94,10 @@ func (r *reader) read(name, shown string) error {
 			r.notes.todo(at, text,
 				"contains the invisible character %U, which keepalived reads as part of a word: "+
 					"replace it by a space or remove it, and import again", c)
+		}
+		if !isUTF8(text) {
+			r.notes.todo(at, text, "contains bytes that aren't UTF-8, which haldir.toml can't hold: "+
+				"change this line and any file that it names to UTF-8, and import again")
 		}
 		if err := r.expand(at, text, 0); err != nil {
 			return err

@@ -1,6 +1,8 @@
 package keepalived
 
 import (
+	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -16,16 +18,25 @@ type token struct {
 	brace bool
 }
 
-// decode returns the lines of a file. It removes byte order marks and carriage returns, and reads text
-// that is not valid UTF-8 as Latin-1.
-func decode(data []byte) []string {
-	text := safetext.Decode(string(data))
-	if !utf8.ValidString(text) {
-		latin1 := slicesx.Map([]byte(text), func(b byte) rune { return rune(b) })
-		text = string(latin1)
+// decode returns the lines of a file. Like keepalived, it doesn't convert bytes that aren't UTF-8, because that would
+// change a password or a path.
+func decode(name string, data []byte) ([]string, error) {
+	text := strings.ReplaceAll(safetext.Decode(string(data)), "\r\n", "\n")
+	lines := strings.Split(text, "\n")
+	for i, line := range lines {
+		inside := strings.TrimFunc(line, func(r rune) bool { return r <= ' ' })
+		if strings.Contains(inside, "\r") {
+			return nil, fmt.Errorf("%v: there's a carriage return inside this line: "+
+				"save the file with LF or CRLF line endings", Place{name, i + 1})
+		}
 	}
-	text = strings.ReplaceAll(text, "\r\n", "\n")
-	return strings.Split(text, "\n")
+	return lines, nil
+}
+
+// isUTF8 reports whether a line is UTF-8, even after its escape sequences are decoded.
+func isUTF8(line string) bool {
+	isInvalid := func(t token) bool { return !utf8.ValidString(t.text) }
+	return !slices.ContainsFunc(split(line), isInvalid)
 }
 
 // uncomment removes a comment, which can begin anywhere outside of double quotes.
@@ -96,7 +107,8 @@ func tokens(line, braces string) []token {
 // isBlank reports whether a character separates words.
 func isBlank(c byte) bool { return c == ' ' || c == '\t' || c == '\v' || c == '\f' }
 
-// unescape decodes the escape sequence after a backslash. It returns the character and the number of bytes read.
+// unescape decodes the escape sequence after a backslash. It returns the byte that the sequence stands for, and the
+// number of bytes read.
 func unescape(s string) (string, int) {
 	const letters = "abEfnrtv"
 	const controls = "\a\b\x1b\f\n\r\t\v" // in the order of letters
@@ -109,14 +121,13 @@ func unescape(s string) (string, int) {
 			digits, base = m[2], 16
 		}
 		if n, err := strconv.ParseUint(digits, base, 8); err == nil {
-			character := string(rune(n))
-			return character, len(m[0])
+			return string([]byte{byte(n)}), len(m[0])
 		}
 	}
 	return s[:1], 1
 }
 
-// numericEscape matches the octal or the hexadecimal number of a character.
+// numericEscape matches the octal or the hexadecimal number of a byte.
 var numericEscape = lazyregexp.New(`^(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2}))`)
 
 // command divides the text of a command into the program and its arguments.
