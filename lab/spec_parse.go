@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/BurntSushi/toml"
+
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 // LoadSpec reads a lab from a TOML file.
@@ -20,7 +22,7 @@ func LoadSpec(path string) (Spec, error) {
 	if err != nil {
 		return Spec{}, fmt.Errorf("reading the lab: %w", err)
 	}
-	spec, err := ParseSpec(string(text))
+	spec, err := ParseSpec(safetext.Decode(string(text)))
 	if err != nil {
 		return Spec{}, fmt.Errorf("%s: %w", path, err)
 	}

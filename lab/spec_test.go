@@ -139,6 +139,21 @@ func TestFileWithoutStepsIsRejected(t *testing.T) {
 	}
 }
 
+func TestFileInUTF16IsRead(t *testing.T) {
+	file := []byte("\xff\xfe")
+	for _, c := range []byte("[lab]\r\ndirectors = 0\r\n") {
+		file = append(file, c, 0)
+	}
+	path := filepath.Join(t.TempDir(), "lab.toml")
+	if err := os.WriteFile(path, file, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, err := LoadSpec(path)
+	if err == nil || !strings.Contains(err.Error(), "directors") {
+		t.Errorf("got %v, want an error about the setting", err)
+	}
+}
+
 func TestSpecErrorsAreAllReported(t *testing.T) {
 	_, err := ParseSpec("[lab]\ndirectors = 0\nfoo = 1\n[client]\nudp = 20000")
 	for _, want := range []string{"lab.directors", "lab.foo", "client.udp"} {
