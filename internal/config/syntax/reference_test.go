@@ -1,6 +1,7 @@
 package syntax
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"math"
@@ -13,24 +14,24 @@ import (
 	"time"
 
 	"github.com/BurntSushi/toml"
-	gotoml "github.com/pelletier/go-toml/v2"
-	"github.com/pelletier/go-toml/v2/unstable"
 
 	"github.com/haldir-lb/haldir/internal/testutil/configcases"
 )
 
-// outcome is how Parse and the reference, BurntSushi/toml, agree about a text, or the known way in which they differ.
-// docs/decisions/toml-parser.md lists the differences.
+// outcome is how Parse agrees with the reference about a text, or the known way in which they differ. The reference is
+// BurntSushi/toml decoding the whole text in one call. docs/decisions/toml-parser.md lists the differences.
 type outcome string
 
 const (
 	accepted outcome = "both accept it, with the same values"
 	refused  outcome = "both refuse it"
 
-	uncheckedValue outcome = "only Parse accepts an invalid date or time, or a number that does not fit 64 bits"
-	lateHeader     outcome = "the reference refuses a header for a table that a dotted key has created, " +
+	longNumber outcome = "only Parse accepts an integer that does not fit 64 bits"
+	lateHeader outcome = "the reference refuses a header for a table that a dotted key has created, " +
 		"or loses its values"
-	tooDeep       outcome = "only the reference accepts deep nesting"
+	staleList     outcome = "the reference loses values of a table whose name was a list in an earlier element"
+	overLimit     outcome = "only the reference accepts deep nesting or a long name"
+	emptyKey      outcome = "only the reference accepts an empty key"
 	byteOrderMark outcome = "only the reference accepts a byte order mark"
 	redefinition  outcome = "only the reference accepts a key or table that is defined twice"
 )
@@ -46,6 +47,9 @@ func compare(text string) (outcome, error) {
 		if err != nil && hasLateHeader(text, root) {
 			return lateHeader, nil
 		}
+		if err != nil && hasStaleList(root, map[string]bool{}) {
+			return staleList, nil
+		}
 		return accepted, err
 	case parseErr != nil && err != nil:
 		return refused, nil
@@ -53,9 +57,13 @@ func compare(text string) (outcome, error) {
 		return classifyOnlyParsed(text, root, err)
 	case hasByteOrderMark(text):
 		return byteOrderMark, nil
-	case strings.HasPrefix(parseErr.Message, "nested more than"):
-		return tooDeep, nil
-	case isGrammatical(text) && decoderRefuses(text):
+	case parseErr.Legal == withinLimits:
+		return overLimit, nil
+	case parseErr.Message == noName:
+		return emptyKey, nil
+	}
+	_, err = parse(text, anyKeys{})
+	if _, isGrammar := errors.AsType[*grammarError](err); !isGrammar {
 		return redefinition, nil
 	}
 	return "", fmt.Errorf("only Parse refuses it: %s", parseErr.Message)
@@ -63,7 +71,7 @@ func compare(text string) (outcome, error) {
 
 // classifyOnlyParsed is compare for a text that Parse accepts, and that the reference refuses.
 func classifyOnlyParsed(text string, root *Node, refusal error) (outcome, error) {
-	if mended := withoutUnchecked(text, root); mended != text {
+	if mended := withoutLongNumbers(text, root); mended != text {
 		rest, err := compare(mended)
 		if err != nil {
 			return rest, err
@@ -71,7 +79,7 @@ func classifyOnlyParsed(text string, root *Node, refusal error) (outcome, error)
 		if rest == refused {
 			return rest, fmt.Errorf("refused as %q", mended)
 		}
-		return uncheckedValue, nil
+		return longNumber, nil
 	}
 	if strings.Contains(refusal.Error(), "has already been defined") && hasLateHeader(text, root) {
 		return lateHeader, nil
@@ -85,21 +93,6 @@ func hasByteOrderMark(text string) bool {
 	return inUTF8 || inUTF16
 }
 
-// decoderRefuses reports whether the decoder of go-toml, which Parse does not use, refuses a text.
-func decoderRefuses(text string) bool {
-	var values map[string]any
-	return gotoml.Unmarshal([]byte(text), &values) != nil
-}
-
-// isGrammatical reports whether each line of a text is valid on its own.
-func isGrammatical(text string) bool {
-	var p unstable.Parser
-	p.Reset([]byte(text))
-	for p.NextExpression() { // only the error matters
-	}
-	return p.Error() == nil
-}
-
 // hasLateHeader reports whether a table below n got a value from a dotted key above its header.
 func hasLateHeader(text string, n *Node) bool {
 	return slices.ContainsFunc(n.Children, func(c *Node) bool {
@@ -109,20 +102,26 @@ func hasLateHeader(text string, n *Node) bool {
 	})
 }
 
-// withoutUnchecked replaces each date or number below n that the reference refuses by a string of the same length.
-func withoutUnchecked(text string, n *Node) string {
-	if n.Kind == DateTime || n.Kind == Integer || n.Kind == Float {
-		_, err := decodeValue(n.Text)
-		invalidDate := err != nil && n.Kind == DateTime
-		outOfRange := err != nil && strings.Contains(err.Error(), "out of range")
-		if invalidDate || outOfRange {
-			width := len(n.Text) - len("''")
-			filler := strings.Repeat("x", width)
-			return text[:n.Start] + "'" + filler + "'" + text[n.End:]
-		}
+// hasStaleList reports whether a table below n has the same header as an earlier list, which it records in lists.
+func hasStaleList(n *Node, lists map[string]bool) bool {
+	if n.Kind == Array && n.Origin == Inline {
+		lists[n.Header()] = true
+		return false
+	}
+	if n.Kind == Table && lists[n.Header()] {
+		return true
+	}
+	return slices.ContainsFunc(n.Children, func(c *Node) bool { return hasStaleList(c, lists) })
+}
+
+// withoutLongNumbers replaces each integer below n that doesn't fit 64 bits by a string of the same length.
+func withoutLongNumbers(text string, n *Node) string {
+	if _, fits := n.Integer(); n.Kind == Integer && !fits {
+		filler := strings.Repeat("x", len(n.Text)-len("''"))
+		return text[:n.Start] + "'" + filler + "'" + text[n.End:]
 	}
 	for _, c := range n.Children {
-		text = withoutUnchecked(text, c)
+		text = withoutLongNumbers(text, c)
 	}
 	return text
 }
@@ -278,18 +277,19 @@ func TestReferenceAgreesOnGeneratedTexts(t *testing.T) {
 	}
 }
 
-// If one of these fails after an update of a library, update docs/decisions/toml-parser.md too.
+// If one of these fails after an update of the library, update docs/decisions/toml-parser.md too.
 func TestKnownDifferencesFromReference(t *testing.T) {
 	tests := map[string]outcome{
-		"a = 2023-02-30":          uncheckedValue,
-		"a = 9223372036854775808": uncheckedValue,
-		"a = 1e999":               uncheckedValue,
+		"a = 9223372036854775808":                 longNumber,
+		"[[a]]\nb = [1]\n[[a]]\nb.c = 1\nb.d = 2": staleList,
 		"[[a]]\nb = [1]\n[[a]]\nb.c.d = 1\n[a.b]": lateHeader,
 		"[a]\nb.c = 1\nb.d.e = 1\n[a.b]":          lateHeader,
+		"'' = 1":                                  emptyKey,
 		"a.b = 1\na = 2":                          redefinition,
 		"a = {}\na.b = 1":                         redefinition,
 		"\ufeffa = 1":                             byteOrderMark,
-		strings.Repeat("a.", 33) + "a=1":          tooDeep,
+		strings.Repeat("a.", 33) + "a=1":          overLimit,
+		"[" + strings.Repeat("a", 257) + "]":      overLimit,
 		// Both read TOML 1.1.
 		"a = {\n b = \"\\e\\x41\", # c\n d = 07:32,\n}": accepted,
 		// TOML forbids these, but their meaning is clear.

@@ -249,14 +249,3 @@ func TestErrorsDoNotSayFailedTo(t *testing.T) {
 		}
 	}
 }
-
-// The API of the parser is not stable, so a new version of it must concern only one package.
-func TestOnlyConfigSyntaxImportsTheTOMLParser(t *testing.T) {
-	for _, f := range tree(t) {
-		for _, p := range f.imports() {
-			if under(p, "github.com/pelletier/go-toml") && f.dir != "internal/config/syntax" {
-				t.Errorf("%s imports %s: use internal/config/syntax", f.name, p)
-			}
-		}
-	}
-}
