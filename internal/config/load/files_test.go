@@ -2,6 +2,7 @@ package load
 
 import (
 	"encoding/binary"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -146,6 +147,50 @@ func TestFilesAreReadHoweverTheyWereSaved(t *testing.T) {
 		if c.Digest() != want || len(c.Warnings) > 0 {
 			t.Errorf("%s: %+v, %v", name, c.VRRP, c.Warnings)
 		}
+	}
+}
+
+// BurntSushi/toml on its own refuses each of these spellings, or loses a value.
+func TestUnusualSpellingsHaveTheUsualDigest(t *testing.T) {
+	const routers = `[[vrrp]]
+name = "a"
+interface = "eth0"
+router_id = 1
+priority = 100
+addresses = ["192.0.2.100/24"]
+notify.master = ["/bin/true"]
+
+[[vrrp]]
+name = "b"
+interface = "eth0"
+router_id = 2
+priority = 100
+addresses = ["192.0.2.101/24"]
+`
+	const tracker = `track = [{ check = { type = "http", port = 80, expect.json.id = %s } }]`
+	const hook = `notify.master = { command = ["/bin/true"], url = "http://192.0.2.9/" }`
+	tests := map[string]struct{ unusual, usual string }{
+		"a table where the block above has a list": {
+			unusual: "notify.master.command = ['/bin/true']\nnotify.master.url = 'http://192.0.2.9/'",
+			usual:   hook,
+		},
+		"a header after dotted keys": {
+			unusual: "notify.user = 'root'\nnotify.fault.url = 'http://192.0.2.9/'\n[vrrp.notify]\ntimeout = '5s'",
+			usual:   "notify = { user = 'root', fault = { url = 'http://192.0.2.9/' }, timeout = '5s' }",
+		},
+		"an integer beyond 64 bits": {
+			unusual: fmt.Sprintf(tracker, "20000000000000000000"),
+			usual:   fmt.Sprintf(tracker, "2e19"),
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			got := loadText(t, routers+test.unusual, testHost()).Digest()
+			want := loadText(t, routers+test.usual, testHost()).Digest()
+			if got != want {
+				t.Errorf("the digest is %s, want %s", got, want)
+			}
+		})
 	}
 }
 
