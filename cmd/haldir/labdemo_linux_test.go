@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/lab/guest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/capability"
 	"github.com/haldir-lb/haldir/internal/util/osthread"
-	"github.com/haldir-lb/haldir/lab/guest"
 )
 
 func TestDemonstrationWithoutAGuestEndsAfterItsFirstPart(t *testing.T) {

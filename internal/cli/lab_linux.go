@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/lab/guest"
+	"github.com/haldir-lb/haldir/internal/lab/guest"
 )
 
 // labTimeout limits how long a lab may run in a QEMU VM.

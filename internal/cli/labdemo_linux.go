@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
-	"github.com/haldir-lb/haldir/lab"
-	"github.com/haldir-lb/haldir/lab/guest"
+	"github.com/haldir-lb/haldir/internal/lab"
+	"github.com/haldir-lb/haldir/internal/lab/guest"
 )
 
 // guestRate is the number of requests per second in a guest, where each one takes long to emulate.

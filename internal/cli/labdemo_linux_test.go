@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/haldir-lb/haldir/lab"
-	"github.com/haldir-lb/haldir/lab/guest"
+	"github.com/haldir-lb/haldir/internal/lab"
+	"github.com/haldir-lb/haldir/internal/lab/guest"
 )
 
 // By the clock of a busy host, a node in the guest takes seconds for a handover, and the demonstration fails.

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/haldir-lb/haldir/internal/lab"
+	"github.com/haldir-lb/haldir/internal/lab/guest"
 	"github.com/haldir-lb/haldir/internal/linux/privilege"
 	"github.com/haldir-lb/haldir/internal/linux/relay"
-	"github.com/haldir-lb/haldir/lab"
-	"github.com/haldir-lb/haldir/lab/guest"
 )
 
 // labRights returns an error if this process lacks the privileges that every lab needs, as in an ordinary container.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/haldir-lb/haldir/lab"
+	"github.com/haldir-lb/haldir/internal/lab"
 )
 
 func TestLabNeedsAGuestOnlyForWhatItUses(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/haldir-lb/haldir/lab"
-	"github.com/haldir-lb/haldir/lab/guest"
+	"github.com/haldir-lb/haldir/internal/lab"
+	"github.com/haldir-lb/haldir/internal/lab/guest"
 )
 
 func newLabRun(out output) *cobra.Command {

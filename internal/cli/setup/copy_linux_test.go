@@ -13,7 +13,7 @@ import (
 )
 
 // standIns are shell functions for the programs that would need another host or a password. Like the real ssh, this one
-// passes the command through a second shell, in the user's home directory. lab/examples tests the real programs.
+// passes the command through a second shell, in the user's home directory. test/examples tests the real programs.
 const standIns = `
 sudo() { "$@"; }
 su() { shift; "$@"; }

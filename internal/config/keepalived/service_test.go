@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Package lab/imported compares these and many more virtual servers with the real keepalived.
+// Package test/imported compares these and many more virtual servers with the real keepalived.
 func TestVirtualServers(t *testing.T) {
 	first, second := realServer("192.0.2.11 80", ""), realServer("192.0.2.12 80", "")
 	firstWith := func(lines string) string { return realServer("192.0.2.11 80", lines+"\n") }

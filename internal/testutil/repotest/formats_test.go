@@ -19,7 +19,7 @@ func TestEveryStateFileIsInTheListOfFields(t *testing.T) {
 		listed[field.Format] = true
 	}
 	for _, f := range tree(t) {
-		if f.test || under(f.dir, "lab", "internal/testutil") {
+		if f.test || under(f.dir, "internal/lab", "test", "internal/testutil") {
 			continue
 		}
 		for _, pattern := range stateFileNames {

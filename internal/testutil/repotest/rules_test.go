@@ -17,7 +17,7 @@ var groups = []string{
 	"internal/vrrpstate", "internal/forwarding",
 	"internal/hindrance", "internal/peermsg", "internal/supervisor", "internal/linux", "realserver", "internal/track",
 	"internal/config", "internal/api", "internal/drill", "internal/doctor", "internal/daemon",
-	"internal/testutil", "lab", "internal/cli", "cmd",
+	"internal/testutil", "internal/lab", "internal/cli", "cmd", "test",
 }
 
 func groupOf(dir string) int {
@@ -82,7 +82,7 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 		"internal/daemon/clientwatch/watcher.go": true,
 	}
 	shells := []string{
-		"lab", "internal/supervisor", "internal/daemon/director", "internal/daemon/apply",
+		"internal/lab", "test", "internal/supervisor", "internal/daemon/director", "internal/daemon/apply",
 		"internal/daemon/speaker", "internal/daemon/checker", "internal/api", "internal/daemon/notify",
 		"internal/linux/netif", "internal/api/journal", "internal/util/statefile",
 		"ipvsctl/ipvsnl", "vrrp/vrrpsock", "vrrp/vrrptest", "realserver",
@@ -116,7 +116,7 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 
 func TestProgramsAreRunByNamedPackagesOnly(t *testing.T) {
 	for _, f := range tree(t) {
-		namedPackage := under(f.dir, "internal/supervisor", "internal/util/script", "internal/testutil", "lab")
+		namedPackage := under(f.dir, "internal/supervisor", "internal/util/script", "internal/testutil", "internal/lab", "test")
 		namedFile := f.name == "internal/daemon/run.go" || f.name == "internal/daemon/successor.go"
 		if f.test || namedPackage || namedFile {
 			continue
@@ -140,7 +140,7 @@ func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 		"internal/linux/firewall", "internal/linux/nftrace", "internal/linux/fwmark", "internal/linux/snat",
 		"internal/util/nldump", "internal/linux/nft", "internal/util/rawip", "internal/util/alarm",
 		"internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api",
-		"internal/drill/probe", "internal/drill/wire", "internal/linux/privilege", "lab",
+		"internal/drill/probe", "internal/drill/wire", "internal/linux/privilege", "internal/lab", "test",
 		"internal/linux/relay", "internal/linux/tcpconn", "internal/linux/memlock",
 	}
 	for _, f := range tree(t) {

@@ -1,0 +1,77 @@
+package acceptance
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/lab/guest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/test/acceptance/internal/judge"
+)
+
+// fault is a mistake in a program, which a cell of the quick start has to find.
+type fault struct {
+	// command and script make the mistake: the script runs before that command of haldir.
+	command, script string
+	column          string
+	rule            judge.Rule
+	breach          string // a part of its text
+}
+
+// without returns a script that removes the keys which a regular expression matches.
+func without(keys string) string { return "sed -Ei '/^(" + keys + ")/d' /etc/haldir/haldir.toml" }
+
+var faults = []fault{
+	{"run", without("linger|max_pause"), "failover", judge.Harmless, `after "failover", busy`},
+	{"run", without("max_pause"), "stall", judge.Prompt, "connection reset"},
+	{"run", "sed -i s/100ms/300ms/ /etc/haldir/haldir.toml", "crash", judge.Prompt, "the manual allows 361ms"},
+	{"status", "echo OK: web1 serves; exit", "backup-closed", judge.Truthful, "the pair is not redundant"},
+	{"run", "ip route add blackhole 10.9.0.0/24", "reload", judge.Clean, "has blackhole 10.9.0.0/24"},
+	{"maintenance", "exit", "maintenance", judge.Effective, "the address is on [web1], want web2"},
+	{"reload", "kill -SEGV $$", "bad-reload", judge.Effective, "want a refusal"},
+}
+
+func TestFaultyProgramsFailTheirCells(t *testing.T) {
+	testenv.Long(t)
+	testenv.Root(t)
+	if _, inside := guest.Inside(); inside {
+		t.Skip("the guest is too slow for the quick start")
+	}
+	quickStart := pick(t, rows, "quick-start", row.String)[0].read(t)
+	quickStart.needPrograms(t)
+	haldir := testenv.Haldir(t)
+	processors := testenv.Processors(t)
+	var running sync.WaitGroup
+	for i, f := range faults {
+		p := place{recipe: quickStart, column: pick(t, columns, f.column, column.String)[0]}
+		wrapper := f.wrap(t, haldir)
+		running.Go(func() {
+			record, err := playOnce(t.Context(), programs{current: wrapper}, processors[i%len(processors)], p)
+			if err != nil {
+				t.Errorf("%q: %v", f.script, err)
+				return
+			}
+			if breaches := record.Breaches(); !slices.ContainsFunc(breaches, f.causes) {
+				t.Errorf("%q: no breach of rule %d with %q%s\n%s",
+					f.script, f.rule, f.breach, firstOfEachRule(breaches), record.Timeline())
+			}
+		})
+	}
+	running.Wait()
+}
+
+// wrap returns the path of a script that is haldir with the fault.
+func (f fault) wrap(t *testing.T, haldir string) string {
+	const script = "#!/bin/sh\nif [ \"$1\" = %s ]; then %s; fi\nexec '%s' \"$@\"\n"
+	path := t.TempDir() + "/haldir"
+	testenv.Must(t, os.WriteFile(path, fmt.Appendf(nil, script, f.command, f.script, haldir), 0o755))
+	return path
+}
+
+func (f fault) causes(b judge.Breach) bool {
+	return b.Rule == f.rule && strings.Contains(b.Text, f.breach)
+}
