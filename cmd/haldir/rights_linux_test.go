@@ -107,7 +107,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// scripts/test-install runs a pair with the drop-in.
+// test/scripts/test-install runs a pair with the drop-in.
 func TestUnitsHaveFewRights(t *testing.T) {
 	testenv.Long(t)
 	analyze := testenv.Program(t, "systemd", "systemd-analyze")

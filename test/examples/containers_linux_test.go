@@ -32,7 +32,7 @@ echo 'trap exit TERM; busybox httpd; busybox sleep 1d & wait' >proxy/start
 tar c -C proxy . | docker import --change 'CMD ["/bin/busybox", "sh", "/start"]' - docker.io/library/nginx:stable`
 
 // TestContainers follows the recipes for containers. Everything happens to web1, so one emulated machine is enough for
-// Docker: web2 always has Podman. scripts/test-containers runs it.
+// Docker: web2 always has Podman. test/scripts/test-containers runs it.
 func TestContainers(t *testing.T) {
 	t.Run("Podman", func(t *testing.T) {
 		t.Parallel()
@@ -151,7 +151,7 @@ func (p *containerPair) killServer() {
 	p.Log("the address has left a dead server")
 }
 
-// withNextVersion makes a command name the second image of scripts/test-containers.
+// withNextVersion makes a command name the second image of test/scripts/test-containers.
 func withNextVersion(command string) string {
 	return regexp.MustCompile(`\d+\.\d+\.\d+`).ReplaceAllString(command, "99.1.0")
 }

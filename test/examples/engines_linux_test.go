@@ -11,7 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
-// containerFiles is the folder with the images and examples that scripts/test-containers has made.
+// containerFiles is the folder with the images and examples that test/scripts/test-containers has made.
 var containerFiles = os.Getenv("HALDIR_TEST_FILES")
 
 // dockerHost boots a guest with Docker. The host admin reaches it by SSH.

@@ -33,7 +33,7 @@ type cable struct {
 	gateway string // empty if there is none
 }
 
-// diskFolder has the disk, kernel and initrd that scripts/test-machines has made.
+// diskFolder has the disk, kernel and initrd that test/scripts/test-machines has made.
 var diskFolder = os.Getenv("HALDIR_TEST_DISK")
 
 // addGuest adds a machine that is switched off. The files are added to its disk. Its switches must exist.

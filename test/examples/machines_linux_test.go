@@ -29,7 +29,7 @@ var (
 )
 
 // TestMachines takes a pair through the production page, the routine commands of its hosts, an upgrade, a power cut and
-// deployments. The nodes and the real servers are whole machines. scripts/test-machines runs it.
+// deployments. The nodes and the real servers are whole machines. test/scripts/test-machines runs it.
 func TestMachines(t *testing.T) {
 	systems := []system{withNetworkManager, withNetplan}
 	if *swapFlag {

@@ -60,7 +60,7 @@ func TestRecord(t *testing.T) {
 	}
 }
 
-// save prints a file for the testdata of a package. scripts/record-release writes it.
+// save prints a file for the testdata of a package. test/scripts/record-release writes it.
 func save(pkg, name, content string) {
 	target := path.Join(pkg, "testdata/releases", *release, name)
 	fmt.Println("recorded", target, base64.StdEncoding.EncodeToString([]byte(content)))

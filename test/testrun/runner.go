@@ -82,7 +82,7 @@ func (r *runner) prepare(ctx context.Context) error {
 
 // installTools installs what it can, and records which tools are missing.
 func (r *runner) installTools(ctx context.Context) error {
-	cmd := exec.CommandContext(ctx, "scripts/install-test-tools")
+	cmd := exec.CommandContext(ctx, "test/scripts/install-test-tools")
 	if r.all {
 		cmd.Args = append(cmd.Args, "all")
 	}

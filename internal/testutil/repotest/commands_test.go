@@ -13,7 +13,7 @@ import (
 // Each block of commands in a page for users is run by a test, or the page says that it is not tested. This also finds
 // the long tests whose block is gone, without running them.
 func TestBlocksOfCommandsAreTestedOrSaySo(t *testing.T) {
-	sources := testenv.Page(t, "scripts/test-install")
+	sources := testenv.Page(t, "test/scripts/test-install")
 	for _, f := range tree(t) {
 		namesPage := bytes.Contains(f.source, []byte(`.md"`))
 		if f.test && namesPage {

@@ -154,7 +154,7 @@ func TestPagesThatOtherFilesNameExist(t *testing.T) {
 // The .deb and .rpm packages contain docs and the pages in the root, but no source code. So the pages for users link to
 // no other files, and name no commands that need the source code.
 func TestInstalledPagesNeedNoOtherFiles(t *testing.T) {
-	source := regexp.MustCompile("`(go (run|test)|make (test|bench)|scripts/)[^`]*`")
+	source := regexp.MustCompile("`(go (run|test)|make (test|bench)|(test/)?scripts/)[^`]*`")
 	for page, text := range readManual(t) {
 		if under(page, "docs/development", "docs/decisions", "docs/reference/benchmarks.md", "CONTRIBUTING.md") {
 			continue

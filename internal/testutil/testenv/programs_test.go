@@ -62,10 +62,10 @@ func TestMissingRequirementFailsOnlyIfItIsListed(t *testing.T) {
 }
 
 func TestMakeTestInstallsEachTool(t *testing.T) {
-	firstList, _, _ := strings.Cut(testenv.Page(t, "scripts/install-test-tools"), "\n)\n")
+	firstList, _, _ := strings.Cut(testenv.Page(t, "test/scripts/install-test-tools"), "\n)\n")
 	for _, tool := range testenv.Tools {
 		if !strings.Contains(firstList, "["+tool+"]=") {
-			t.Errorf("the first list of scripts/install-test-tools lacks %s", tool)
+			t.Errorf("the first list of test/scripts/install-test-tools lacks %s", tool)
 		}
 	}
 }

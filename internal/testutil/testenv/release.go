@@ -75,7 +75,7 @@ func BuildLastRelease(ctx context.Context, program string) error {
 	return nil
 }
 
-// noCommit is the exit status of scripts/unpack-release in a clone that lacks the release.
+// noCommit is the exit status of test/scripts/unpack-release in a clone that lacks the release.
 const noCommit = 3
 
 func unpackLastRelease(ctx context.Context, folder string) (number string, err error) {
@@ -85,7 +85,7 @@ func unpackLastRelease(ctx context.Context, folder string) (number string, err e
 	}
 	var problem bytes.Buffer
 	repository := strings.TrimSpace(string(root))
-	script := filepath.Join(repository, "scripts", "unpack-release")
+	script := filepath.Join(repository, "test", "scripts", "unpack-release")
 	unpack := exec.CommandContext(ctx, script, folder)
 	unpack.Stderr = &problem
 	out, err := unpack.Output()
