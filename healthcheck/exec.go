@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/script"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
-	"github.com/haldir-lb/haldir/internal/util/script"
 )
 
 // Exec runs a program and passes if its exit status is 0. The program gets the target's address and port in the

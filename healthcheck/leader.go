@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/util/nldump"
+	"github.com/haldir-lb/haldir/internal/linux/nldump"
 )
 
 // deniesLeadership reports whether a result means that the server is not the leader. That is so if the server has

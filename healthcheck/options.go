@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/secret"
 )
 
 // Options are the options of a check: a Spec in JSON, as Encode returns it. An empty text is the zero value of the

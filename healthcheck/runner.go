@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/util/alarm"
+	"github.com/haldir-lb/haldir/internal/linux/alarm"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/util/systemca"
+	"github.com/haldir-lb/haldir/internal/systemca"
 )
 
 func TestTheAdviceToUpgradeAppearsOnlyWhereItHelps(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/linux/rawip"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 // The types of neighbour discovery (RFC 4861, section 4).

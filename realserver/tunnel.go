@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
-	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
 // tunnelUndo is the record of the tunnel devices that we changed.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/util/rawip"
+	"github.com/haldir-lb/haldir/internal/linux/rawip"
 )
 
 // Parse decodes a datagram into p, reusing p.Addresses, and applies the receive checks of a version 3 multicast router.

@@ -3,7 +3,7 @@ package vrrp
 import (
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/util/alarm"
+	"github.com/haldir-lb/haldir/internal/linux/alarm"
 )
 
 // Timer is a timer that also knows how long the host has been suspended. It must only be used from one goroutine.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/secret"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 // TestCredentialsOfSystemd runs a node to which systemd passes the URL of a webhook and the key of the pair. haldir

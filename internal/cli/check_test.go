@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/daemon/preflight"
+	"github.com/haldir-lb/haldir/internal/preflight"
 )
 
 func TestCheckProbePrintsProgressWithoutATerminal(t *testing.T) {

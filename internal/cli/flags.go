@@ -13,8 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/source"
 	"github.com/haldir-lb/haldir/internal/daemon"
 	"github.com/haldir-lb/haldir/internal/drill"
-	"github.com/haldir-lb/haldir/internal/util/secret"
-	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/internal/secret"
+	"github.com/haldir-lb/haldir/internal/statefile"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/secret"
 )
 
 // Move describes how a cloud API moves the addresses of a virtual router to its master.

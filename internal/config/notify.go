@@ -3,7 +3,7 @@ package config
 import (
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/secret"
 )
 
 // Notify lists the hooks to run when a virtual router, a group or a service changes its state.

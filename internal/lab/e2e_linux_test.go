@@ -11,9 +11,9 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/lab/guest"
 	"github.com/haldir-lb/haldir/internal/lab/traffic"
+	"github.com/haldir-lb/haldir/internal/linux/nldump"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
 var forwards = []string{ForwardDR, ForwardTUN, ForwardNAT}

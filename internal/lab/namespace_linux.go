@@ -10,7 +10,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/util/osthread"
+	"github.com/haldir-lb/haldir/internal/linux/osthread"
 )
 
 // namespace is a network namespace with its own host name, and a thread that starts processes in it. The processes

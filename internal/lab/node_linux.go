@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/lab/traffic"
-	"github.com/haldir-lb/haldir/internal/util/nldump"
+	"github.com/haldir-lb/haldir/internal/linux/nldump"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 

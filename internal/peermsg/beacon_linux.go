@@ -10,8 +10,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/util/nldump"
-	"github.com/haldir-lb/haldir/internal/util/rawip"
+	"github.com/haldir-lb/haldir/internal/linux/nldump"
+	"github.com/haldir-lb/haldir/internal/linux/rawip"
 )
 
 // send sends a beacon through the default gateway of its interface. It does nothing if there is no gateway, or if the

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"syscall"
 
-	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/secret"
 )
 
 // Streams opens connections between nodes with the same pair key, for data that does not fit into datagrams.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/secret"
 )
 
 // Directors accept each other if the first key of each is one of the other's keys.

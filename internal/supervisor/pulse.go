@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/util/alarm"
+	"github.com/haldir-lb/haldir/internal/linux/alarm"
 )
 
 // Applier is the part of the director that applies the desired state to the host. It has its own heartbeat, because the

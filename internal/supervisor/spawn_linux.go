@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/util/capability"
-	"github.com/haldir-lb/haldir/internal/util/osthread"
+	"github.com/haldir-lb/haldir/internal/linux/capability"
+	"github.com/haldir-lb/haldir/internal/linux/osthread"
 )
 
 // realtimePriority is low among the real-time priorities: it is above all ordinary processes, and

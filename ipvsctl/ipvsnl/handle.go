@@ -10,7 +10,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/haldir-lb/haldir/internal/util/script"
+	"github.com/haldir-lb/haldir/internal/script"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 

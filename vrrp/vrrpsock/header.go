@@ -1,7 +1,7 @@
 package vrrpsock
 
 import (
-	"github.com/haldir-lb/haldir/internal/util/rawip"
+	"github.com/haldir-lb/haldir/internal/linux/rawip"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/haldir-lb/haldir/internal/util/rawip"
+	"github.com/haldir-lb/haldir/internal/linux/rawip"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/secret"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 func write(t *testing.T, path, text string) {

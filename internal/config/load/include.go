@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/config/syntax"
-	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/secret"
 )
 
 // include replaces each { file = "..." } and { credential = "..." } below v by the value in that file.

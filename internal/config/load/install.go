@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/internal/statefile"
 )
 
 // Placed returns another host's files, renamed to the paths that they get in this host's configuration at path.

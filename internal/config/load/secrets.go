@@ -11,8 +11,8 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/syntax"
+	"github.com/haldir-lb/haldir/internal/secret"
 	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
-	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 // mayBeSecret reports whether messages must not show the value of n.

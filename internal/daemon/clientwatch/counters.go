@@ -4,7 +4,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/util/rawip"
+	"github.com/haldir-lb/haldir/internal/linux/rawip"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/peermsg"
-	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/internal/statefile"
 )
 
 // takeBeacons returns the beacons that were sent since the last call.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
-	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/problems"
 )
 
 // batchLimit is the most queued values that handleBatch takes in one turn, so that a flood can't block the loop.

@@ -12,8 +12,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
-	"github.com/haldir-lb/haldir/internal/util/problems"
-	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/internal/problems"
+	"github.com/haldir-lb/haldir/internal/statefile"
 )
 
 // listeners holds the director's listening sockets: the API, the web server and those for other hosts' claims to our

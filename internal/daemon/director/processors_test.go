@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/secret"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
-	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 func TestOnlyShortWorkFitsOneProcessor(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/resource/cloud"
 	"github.com/haldir-lb/haldir/internal/daemon/resource/units"
 	"github.com/haldir-lb/haldir/internal/linux/systemd"
-	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/problems"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
-	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/problems"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 

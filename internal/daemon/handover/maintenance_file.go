@@ -8,9 +8,9 @@ import (
 	"os"
 
 	"github.com/haldir-lb/haldir/internal/api"
-	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/problems"
+	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
-	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
 // MaintenanceFile is the file in the state directory that exists while this node is in maintenance.

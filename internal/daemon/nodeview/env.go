@@ -6,7 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
-	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/problems"
 )
 
 // Env gives code that runs outside the director's loop, such as a handover or a reload, access to the director's

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/script"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
-	"github.com/haldir-lb/haldir/internal/util/script"
 )
 
 func TestPost(t *testing.T) {

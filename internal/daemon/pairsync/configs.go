@@ -15,8 +15,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
-	"github.com/haldir-lb/haldir/internal/util/problems"
-	"github.com/haldir-lb/haldir/internal/util/statefile"
+	"github.com/haldir-lb/haldir/internal/problems"
+	"github.com/haldir-lb/haldir/internal/statefile"
 )
 
 // ConfirmedFile is the file in the state directory that records which config was last confirmed for the pair.

@@ -14,8 +14,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/secret"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
-	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 // OverTLS returns a Connector for links on which both nodes use TLS to prove that they have the pair key. Each request

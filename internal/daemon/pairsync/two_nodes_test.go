@@ -23,10 +23,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/override"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/problems"
+	"github.com/haldir-lb/haldir/internal/secret"
+	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/util/problems"
-	"github.com/haldir-lb/haldir/internal/util/secret"
-	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
 // testNode has a real Syncer and a real Reloader, but no director. It is also its own Link to the other node.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strconv"
 
-	"github.com/haldir-lb/haldir/internal/util/nldump"
+	"github.com/haldir-lb/haldir/internal/linux/nldump"
 )
 
 // listeningTCP gets the listening TCP sockets over netlink. That's cheaper than reading /proc/net/tcp, which also makes

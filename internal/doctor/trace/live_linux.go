@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/doctor"
-	"github.com/haldir-lb/haldir/internal/util/rawip"
+	"github.com/haldir-lb/haldir/internal/linux/rawip"
 )
 
 // Capture calls sink for every frame that matches w, in both directions, until ctx is done or sink returns false. Calls

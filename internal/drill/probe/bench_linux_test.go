@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/util/osthread"
+	"github.com/haldir-lb/haldir/internal/linux/osthread"
 )
 
 // BenchmarkStream measures the processor time of a probe at its highest rate. It includes the network stack of the

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/haldir-lb/haldir/internal/util/secret"
+	"github.com/haldir-lb/haldir/internal/secret"
 )
 
 // Key is the shared secret of a drill and its probe. Both derive the same key pair from it for their TLS

@@ -5,7 +5,7 @@ import (
 	"os/exec"
 	"syscall"
 
-	"github.com/haldir-lb/haldir/internal/util/osthread"
+	"github.com/haldir-lb/haldir/internal/linux/osthread"
 )
 
 // isolate protects QEMU from the terminal's signals, and ends it with this process.

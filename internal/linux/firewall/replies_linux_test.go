@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/internal/linux/rawip"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 // traceReply returns what the firewall does with a segment from eth1 to eth0 whose connection it does not track.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
+	"github.com/haldir-lb/haldir/internal/linux/rawip"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 // Each rule accepts one source. The real programs write it, and the kernel drops a request for TCP port 80.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/haldir-lb/haldir/internal/util/nldump"
+	"github.com/haldir-lb/haldir/internal/linux/nldump"
 )
 
 // Connections lists the open TCP connections of this network namespace. IPv4 connections of

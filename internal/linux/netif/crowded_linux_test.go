@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/linux/nldump"
+	"github.com/haldir-lb/haldir/internal/linux/rawip"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/util/nldump"
-	"github.com/haldir-lb/haldir/internal/util/rawip"
 )
 
 // crowdedHost returns a host with the routes of a router, and the links, addresses and rules of a Kubernetes node.

@@ -12,8 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/linux/osthread"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
 // sysctlTree reads all sysctls of both families' interfaces.

@@ -8,9 +8,9 @@ import (
 	"os"
 	"path"
 
+	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
-	"github.com/haldir-lb/haldir/internal/util/statefile"
 )
 
 // SysctlChange is a sysctl that was set.

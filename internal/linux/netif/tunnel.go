@@ -3,7 +3,7 @@ package netif
 import (
 	"net/netip"
 
-	"github.com/haldir-lb/haldir/internal/util/rawip"
+	"github.com/haldir-lb/haldir/internal/linux/rawip"
 )
 
 // The devices that decapsulate packets from any sender. Each comes with its kernel module. Packets

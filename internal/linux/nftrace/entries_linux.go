@@ -10,7 +10,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/util/rawip"
+	"github.com/haldir-lb/haldir/internal/linux/rawip"
 )
 
 // entrySeconds is the lifetime of an entry, so that the entries of a killed process expire.

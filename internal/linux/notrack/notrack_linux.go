@@ -10,7 +10,7 @@ import (
 	"github.com/google/nftables/expr"
 
 	"github.com/haldir-lb/haldir/internal/linux/nft"
-	"github.com/haldir-lb/haldir/internal/util/rawip"
+	"github.com/haldir-lb/haldir/internal/linux/rawip"
 )
 
 const chainName = "invalid"

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/util/capability"
+	"github.com/haldir-lb/haldir/internal/linux/capability"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/script"
 	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
-	"github.com/haldir-lb/haldir/internal/util/script"
 )
 
 // notLoaded is the exit status of systemctl stop for a unit that does not run and that systemd does not know.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/script"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/util/script"
 )
 
 // inside is set in a mount namespace with a service manager of its own.

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"net/netip"
 
-	"github.com/haldir-lb/haldir/internal/util/nldump"
+	"github.com/haldir-lb/haldir/internal/linux/nldump"
 )
 
 // InUse returns those of some endpoints of this host to which another host is connected. It keeps no socket in memory,

@@ -27,7 +27,7 @@ func TestStateMachinesHaveNoGoroutineClockOrFile(t *testing.T) {
 		found[stateMachines[i]] = true
 		for _, p := range f.imports() {
 			ours := strings.TrimPrefix(p, module+"/")
-			impure := []string{"os", "net", "sync", "internal/util/statefile", "internal/daemon/notify"}
+			impure := []string{"os", "net", "sync", "internal/statefile", "internal/daemon/notify"}
 			if slices.Contains(impure, ours) || slices.Contains(stateMachines, ours) {
 				t.Errorf("%s imports %s: a state machine reads a node.View and returns work", f.name, p)
 			}

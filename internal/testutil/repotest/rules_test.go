@@ -12,11 +12,17 @@ var domain = []string{"vrrp", "arp", "ipvsctl", "healthcheck", "internal/linux/n
 
 // groups lists the folders from the bottom to the top. A package may import packages of its own group and of lower
 // groups. A test may also import the helpers of tests, and compare its results with the desired state.
+// A package belongs to the first folder that contains it.
 var groups = []string{
-	"internal/util", "vrrp", "arp", "ipvsctl", "healthcheck",
+	"internal/util",
+	"internal/linux/osthread", "internal/linux/alarm", "internal/linux/capability", "internal/linux/memory",
+	"internal/linux/nldump", "internal/linux/rawip",
+	"internal/problems", "internal/script", "internal/secret", "internal/statefile", "internal/systemca",
+	"vrrp", "arp", "ipvsctl", "healthcheck",
 	"internal/vrrpstate", "internal/forwarding",
 	"internal/hindrance", "internal/peermsg", "internal/supervisor", "internal/linux", "realserver", "internal/track",
-	"internal/config", "internal/api", "internal/drill", "internal/doctor", "internal/daemon",
+	"internal/config", "internal/api", "internal/drill", "internal/doctor",
+	"internal/daemon/policy", "internal/daemon/desired", "internal/preflight", "internal/daemon",
 	"internal/testutil", "internal/lab", "internal/cli", "cmd", "test",
 }
 
@@ -84,9 +90,9 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 	shells := []string{
 		"internal/lab", "test", "internal/supervisor", "internal/daemon/director", "internal/daemon/apply",
 		"internal/daemon/speaker", "internal/daemon/checker", "internal/api", "internal/daemon/notify",
-		"internal/linux/netif", "internal/api/journal", "internal/util/statefile",
+		"internal/linux/netif", "internal/api/journal", "internal/statefile",
 		"ipvsctl/ipvsnl", "vrrp/vrrpsock", "vrrp/vrrptest", "realserver",
-		"internal/drill/probe", "internal/util/syncx", "internal/util/alarm", "internal/util/memory",
+		"internal/drill/probe", "internal/util/syncx", "internal/linux/alarm", "internal/linux/memory",
 		"internal/util/progress",
 		"internal/testutil/testenv",
 		"internal/daemon/handover", "internal/daemon/reload", "internal/daemon/pairsync",
@@ -116,7 +122,7 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 
 func TestProgramsAreRunByNamedPackagesOnly(t *testing.T) {
 	for _, f := range tree(t) {
-		namedPackage := under(f.dir, "internal/supervisor", "internal/util/script", "internal/testutil", "internal/lab", "test")
+		namedPackage := under(f.dir, "internal/supervisor", "internal/script", "internal/testutil", "internal/lab", "test")
 		namedFile := f.name == "internal/daemon/run.go" || f.name == "internal/daemon/successor.go"
 		if f.test || namedPackage || namedFile {
 			continue
@@ -136,9 +142,9 @@ func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 	allowed := []string{
 		"vrrp/vrrpsock", "arp", "ipvsctl/ipvsnl", "internal/linux/netif", "internal/supervisor", "internal/testutil/testenv",
 		"internal/testutil/testsite",
-		"internal/util/script", "internal/util/capability", "internal/peermsg", "internal/doctor/facts",
+		"internal/script", "internal/linux/capability", "internal/peermsg", "internal/doctor/facts",
 		"internal/linux/firewall", "internal/linux/nftrace", "internal/linux/fwmark", "internal/linux/snat",
-		"internal/util/nldump", "internal/linux/nft", "internal/util/rawip", "internal/util/alarm",
+		"internal/linux/nldump", "internal/linux/nft", "internal/linux/rawip", "internal/linux/alarm",
 		"internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api",
 		"internal/drill/probe", "internal/drill/wire", "internal/linux/privilege", "internal/lab", "test",
 		"internal/linux/relay", "internal/linux/tcpconn", "internal/linux/memlock",
@@ -158,7 +164,7 @@ func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 // Other ways to list addresses do not retry a list that a concurrent change has interrupted, or read too much.
 func TestOnlyNldumpListsAddressesAndSockets(t *testing.T) {
 	for _, f := range tree(t) {
-		if f.test || f.dir == "internal/util/nldump" {
+		if f.test || f.dir == "internal/linux/nldump" {
 			continue
 		}
 		if where, lists := f.calls("net", "InterfaceAddrs"); lists {

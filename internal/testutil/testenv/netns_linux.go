@@ -13,8 +13,8 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/util/nldump"
-	"github.com/haldir-lb/haldir/internal/util/osthread"
+	"github.com/haldir-lb/haldir/internal/linux/nldump"
+	"github.com/haldir-lb/haldir/internal/linux/osthread"
 )
 
 // insideVariable marks the re-executed test process of Main.

@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/secret"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
-	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 // AdvertKeys reads the keys that sign VRRP adverts from the config's directory. It fails if there are none.

@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/problems"
 )
 
 // retryInterval is the shortest time between two attempts to write the same value.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/linux/nldump"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/util/nldump"
 )
 
 func TestAddressesAreThoseOfPackageNet(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/util/problems"
+	"github.com/haldir-lb/haldir/internal/problems"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 

@@ -15,9 +15,9 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/linux/capability"
+	"github.com/haldir-lb/haldir/internal/linux/osthread"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/util/capability"
-	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

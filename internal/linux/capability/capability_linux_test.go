@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/linux/capability"
+	"github.com/haldir-lb/haldir/internal/linux/osthread"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/util/capability"
-	"github.com/haldir-lb/haldir/internal/util/osthread"
 )
 
 func TestConfinedProgramHasOnlyTheKeptCapabilities(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/secret"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/internal/util/secret"
 )
 
 func TestKeyIsMissedOnlyForSignedAdverts(t *testing.T) {

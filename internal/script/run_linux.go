@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/util/capability"
-	"github.com/haldir-lb/haldir/internal/util/osthread"
+	"github.com/haldir-lb/haldir/internal/linux/capability"
+	"github.com/haldir-lb/haldir/internal/linux/osthread"
 )
 
 // start starts a program with the environment and the user of c.
