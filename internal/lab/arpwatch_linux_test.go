@@ -56,8 +56,8 @@ type ARPConflict struct {
 	MACs []net.HardwareAddr
 }
 
-// WatchARP starts to send probes for an address at this interval. Answers count for the latest probe.
-func (c *Cluster) WatchARP(address netip.Addr, every time.Duration) (*ARPWatch, error) {
+// watchARP starts to send probes for an address at this interval. Answers count for the latest probe.
+func watchARP(c *Cluster, address netip.Addr, every time.Duration) (*ARPWatch, error) {
 	w := &ARPWatch{ended: make(chan struct{})}
 	router := c.Node(Router)
 	w.own = router.MAC
@@ -83,7 +83,7 @@ func (c *Cluster) WatchARP(address netip.Addr, every time.Duration) (*ARPWatch, 
 		defer close(w.ended)
 		w.err = w.watch(ctx, address, every)
 		for i, o := range w.report.Owners {
-			w.report.Owners[i].Node = c.nodeOf(o.MAC)
+			w.report.Owners[i].Node = nodeOf(c, o.MAC)
 		}
 	}()
 	return w, nil
@@ -174,8 +174,8 @@ func (w *ARPWatch) recordClaim(mac net.HardwareAddr, isAnswer bool) {
 }
 
 // nodeOf returns the name of the node with this MAC, or "".
-func (c *Cluster) nodeOf(mac net.HardwareAddr) string {
-	for _, n := range c.order {
+func nodeOf(c *Cluster, mac net.HardwareAddr) string {
+	for _, n := range slices.Concat(c.Nodes(KindClient), c.Nodes(KindRouter), c.Nodes(KindDirector), c.Nodes(KindReal)) {
 		if bytes.Equal(n.MAC, mac) {
 			return n.Name
 		}

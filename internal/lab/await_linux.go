@@ -49,7 +49,7 @@ func (n *Node) AwaitState(ctx context.Context, state vrrpstate.State) (api.Statu
 			return err
 		}
 		last = status
-		return inState(status, state)
+		return InState(status, state)
 	})
 	return last, err
 }
@@ -71,7 +71,8 @@ func (c *Cluster) AwaitWell(ctx context.Context) error {
 	return nil
 }
 
-func inState(status api.Status, state vrrpstate.State) error {
+// InState returns an error unless the status has virtual routers, and all are in the state.
+func InState(status api.Status, state vrrpstate.State) error {
 	if len(status.Routers) == 0 {
 		return errors.New("it has no virtual router")
 	}
@@ -85,21 +86,21 @@ func inState(status api.Status, state vrrpstate.State) error {
 
 // exitError returns the error of a supervisor that is not running, if it has ever run.
 func (n *Node) exitError() error {
-	if n.director == nil {
+	if n.Director == nil {
 		return nil
 	}
-	return n.director.err
+	return n.Director.err
 }
 
-// awaitServing waits until the node is master, and has all real servers in its pool.
-func (n *Node) awaitServing(ctx context.Context) error {
+// AwaitServing waits until the node is master, and has all real servers in its pool.
+func (n *Node) AwaitServing(ctx context.Context) error {
 	if _, err := n.AwaitState(ctx, "master"); err != nil {
 		return err
 	}
-	if !n.cluster.Spec.balances() {
+	if !n.cluster.Spec.Balances() {
 		return nil
 	}
-	return n.AwaitPool(ctx, n.cluster.Spec.poolSize())
+	return n.AwaitPool(ctx, n.cluster.Spec.PoolSize())
 }
 
 // AwaitPool waits until each service in the node's kernel contains the given number of real servers.

@@ -13,8 +13,8 @@ type ClientRun = traffic.Client
 // StartClient starts the client of the Spec. The function watch is called for each tick, in order. It may be nil, and
 // must not block.
 func (c *Cluster) StartClient(_ context.Context, watch func(traffic.Tick)) (*ClientRun, error) {
-	ns := c.Node(Client).ns
-	client, err := traffic.Start(c.Spec.clientConfig(), ns.path(), watch)
+	ns := c.Node(Client).NS
+	client, err := traffic.Start(c.Spec.clientConfig(), ns.Path(), watch)
 	if err != nil {
 		return nil, err
 	}

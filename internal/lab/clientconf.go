@@ -13,16 +13,16 @@ import (
 func (s Spec) clientConfig() traffic.ClientConfig {
 	cfg := traffic.ClientConfig{Timeout: s.Client.Timeout}
 	add := func(protocol string, rate int) {
-		service, ok := s.service(protocol)
+		service, ok := s.Service(protocol)
 		if !ok || rate == 0 {
 			return
 		}
-		for _, f := range s.families() {
+		for _, f := range s.Families() {
 			cfg.Streams = append(cfg.Streams, traffic.StreamConfig{
 				Protocol: protocol,
-				Target:   f.vipPort(service.Port),
+				Target:   f.VIPPort(service.Port),
 				Rate:     rate,
-				Sources:  f.clientSources(),
+				Sources:  f.ClientSources(),
 			})
 		}
 	}
@@ -31,22 +31,22 @@ func (s Spec) clientConfig() traffic.ClientConfig {
 	return cfg
 }
 
-// streams returns the names of the client's streams.
-func (s Spec) streams() []string {
+// Streams returns the names of the client's streams.
+func (s Spec) Streams() []string {
 	return slicesx.Map(s.clientConfig().Streams, traffic.StreamConfig.Name)
 }
 
-// clientSources returns the addresses of the client.
-func (f networks) clientSources() []netip.Addr {
+// ClientSources returns the addresses of the client.
+func (f Networks) ClientSources() []netip.Addr {
 	var sources []netip.Addr
-	for i := range clientAddresses {
-		sources = append(sources, host(f.clientSide, hostClient+i))
+	for i := range ClientAddresses {
+		sources = append(sources, Host(f.ClientSide, HostClient+i))
 	}
 	return sources
 }
 
-// service returns the first service of a protocol that does not stream.
-func (s Spec) service(protocol string) (Service, bool) {
+// Service returns the first service of a protocol that does not stream.
+func (s Spec) Service(protocol string) (Service, bool) {
 	return slicesx.Find(s.Services, func(service Service) bool {
 		return service.Protocol == protocol && !service.Stream
 	})

@@ -40,7 +40,7 @@ take = ["/bin/sh", "-c", '''%s''']
 	script := fmt.Sprintf(takeScript, dir)
 	spec.Lab.Extra = fmt.Sprintf(move, script)
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
-	writeFile("router", c.Node(Router).ns.name)
+	writeFile("router", c.Node(Router).NS.Name)
 	writeFile("refuse", "0")
 	for _, n := range c.Nodes(KindDirector) {
 		writeFile(n.Name, n.Address.String())
@@ -69,7 +69,7 @@ take = ["/bin/sh", "-c", '''%s''']
 	})
 	reports := p.stopClient()
 	for _, phase := range []string{"failover", "stop"} {
-		for _, stream := range p.Spec.streams() {
+		for _, stream := range p.Spec.Streams() {
 			p.expectNoLoss(reports, stream, phase)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,11 +26,10 @@ type Cluster struct {
 	// ConfigPath is the path of the config that the nodes share.
 	ConfigPath string
 
-	options   Options
-	lease     *lease       // nil after Close
-	order     []*Node      // all nodes, in the order of their creation
-	clients   []*ClientRun // the started clients, which Close stops
-	downloads []net.Conn   // the connections of StartDownloads, which Close closes
+	options Options
+	lease   *lease       // nil after Close
+	order   []*Node      // all nodes, in the order of their creation
+	clients []*ClientRun // the started clients, which Close stops
 }
 
 // New builds a lab: namespaces, links, addresses and the config. It starts no process. Close removes everything.
@@ -109,7 +107,7 @@ func (c *Cluster) startDirectors() error {
 // StartServers starts the responders and sets up the real servers. With ForwardNone the responders run on the
 // directors.
 func (c *Cluster) StartServers(ctx context.Context) error {
-	for _, n := range c.servers() {
+	for _, n := range c.Servers() {
 		if err := n.StartResponder(ctx); err != nil {
 			return err
 		}
@@ -124,8 +122,8 @@ func (c *Cluster) StartServers(ctx context.Context) error {
 	return nil
 }
 
-// servers are the nodes that answer the client.
-func (c *Cluster) servers() []*Node {
+// Servers are the nodes that answer the client.
+func (c *Cluster) Servers() []*Node {
 	if c.Spec.Lab.Forward == ForwardNone {
 		return c.Nodes(KindDirector)
 	}
@@ -140,9 +138,6 @@ func (c *Cluster) Close() error {
 	var errs []error
 	for _, client := range c.clients {
 		client.Close()
-	}
-	for _, conn := range c.downloads {
-		errs = append(errs, conn.Close())
 	}
 	for _, n := range slices.Backward(c.order) { // the switch, to which the others connect, is closed last
 		errs = append(errs, n.close())

@@ -40,7 +40,7 @@ func newCluster(t *testing.T, spec Spec, options Options) *Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	id := c.lease.id
+	traces := []string{c.Dir(), namespacePath(c, "*")}
 	t.Cleanup(func() {
 		if t.Failed() {
 			printLogs(t, c)
@@ -48,18 +48,18 @@ func newCluster(t *testing.T, spec Spec, options Options) *Cluster {
 		if err := c.Close(); err != nil {
 			t.Errorf("closing the lab: %v", err)
 		}
-		for _, root := range []string{leaseRoot, netnsRoot} {
-			entries, _ := os.ReadDir(root)
-			for _, e := range entries {
-				isFolder := e.Name() == id
-				isNamespace := strings.HasPrefix(e.Name(), namePrefix+id+"-")
-				if isFolder || isNamespace {
-					t.Errorf("left behind: %s", filepath.Join(root, e.Name()))
-				}
+		for _, pattern := range traces {
+			if left, _ := filepath.Glob(pattern); len(left) > 0 {
+				t.Errorf("left behind: %s", left)
 			}
 		}
 	})
 	return c
+}
+
+// namespacePath returns the file of the lab's network namespace for the node with this name.
+func namespacePath(c *Cluster, node string) string {
+	return strings.TrimSuffix(c.Node(Switch).NS.Path(), Switch) + node
 }
 
 func printLogs(t *testing.T, c *Cluster) {
@@ -93,7 +93,7 @@ func newBareCluster(t *testing.T) *Cluster {
 	spec := DefaultSpec(ForwardNone)
 	c := newCluster(t, spec, Options{})
 	d1 := c.Node("d1")
-	if err := addAddress(d1.ns, Interface, hostPrefix(ipv4.segment, hostVIP)); err != nil {
+	if err := AddAddress(d1.NS, Interface, HostPrefix(IPv4.Segment, HostVIP)); err != nil {
 		t.Fatal(err)
 	}
 	if err := d1.StartResponder(timeoutContext(t, patience)); err != nil {

@@ -27,12 +27,12 @@ func downloadSpec(forward, service, top string) Spec {
 	stream := Service{
 		Name:     "download",
 		Protocol: "tcp",
-		Port:     servicePort + 1,
+		Port:     ServicePort + 1,
 		Stream:   true,
 		Extra:    service,
 	}
 	if forward == ForwardNAT {
-		stream.RealPort = mappedPort + 1
+		stream.RealPort = MappedPort + 1
 	}
 	for i := range spec.Services {
 		spec.Services[i].Extra = service
@@ -54,7 +54,7 @@ func TestDownloadsOutliveDirectorsWithSync(t *testing.T) {
 		t.Run(forward, func(t *testing.T) {
 			spec := downloadSpec(forward, service, connectionSync)
 			expectDownloadsSurvive(t, spec, func(p *pair, n *Node) {
-				count := downloads * len(p.Spec.families())
+				count := downloads * len(p.Spec.Families())
 				p.awaitLearned(n, count)
 				loadedOnBackup := service != ""
 				if loadedOnBackup {
@@ -84,7 +84,7 @@ func TestDownloadsOutliveDirectorsWithoutState(t *testing.T) {
 // can take over the connections.
 func expectDownloadsSurvive(t *testing.T, spec Spec, ready func(*pair, *Node)) {
 	p := newPair(t, spec)
-	all, err := p.StartDownloads(timeoutContext(t, patience), downloads)
+	all, err := startDownloads(timeoutContext(t, patience), t, p.Cluster, downloads)
 	p.must(err)
 	p.awaitMoreData(all)
 	p.awaitAllUp(p.d2)
@@ -118,7 +118,7 @@ func (p *pair) awaitMoreData(all *Downloads) {
 // connection sync. A backup must have learned them from the other director.
 func (p *pair) awaitLearned(n *Node, count int) {
 	p.t.Helper()
-	port := uint16(servicePort + 1)
+	port := uint16(ServicePort + 1)
 	p.await(n.Name+" to learn connections", func(ctx context.Context) error {
 		got := 0
 		err := n.Do(func() error {
@@ -202,8 +202,8 @@ func (p *pair) awaitAllUp(n *Node) {
 // logIPVS logs the services and the downloads in the directors' kernels.
 func (p *pair) logIPVS() {
 	// The ports of the downloads, as the kernel prints them.
-	virtualPort := fmt.Sprintf(" %04X ", servicePort+1)
-	realPort := fmt.Sprintf(" %04X ", mappedPort+1)
+	virtualPort := fmt.Sprintf(" %04X ", ServicePort+1)
+	realPort := fmt.Sprintf(" %04X ", MappedPort+1)
 	for _, n := range p.Nodes(KindDirector) {
 		for _, file := range []string{"ip_vs", "ip_vs_conn_sync"} {
 			_ = n.Do(func() error {

@@ -20,14 +20,14 @@ const (
 	// demoDownloads is the number of connections that the client opens before each step.
 	demoDownloads = 5
 	demoLinger    = 30 * time.Second
-	// connectTimeout limits the opening of one connection.
-	connectTimeout = 10 * time.Second
+	// ConnectTimeout limits the opening of one connection.
+	ConnectTimeout = 10 * time.Second
 )
 
 // forDemo returns a cluster that offers downloads, and has the settings that keep them. They have the port of the UDP
 // requests, so that the status counts each real server once.
 func (s Spec) forDemo() Spec {
-	udp, _ := s.service("udp")
+	udp, _ := s.Service("udp")
 	download := Service{Name: "download", Protocol: "tcp", Port: udp.Port, RealPort: udp.RealPort, Stream: true}
 	others := slicesx.Filter(s.Services, func(other Service) bool {
 		return other.Protocol != download.Protocol || other.Port != download.Port
@@ -35,7 +35,7 @@ func (s Spec) forDemo() Spec {
 	s.Services = append(others, download)
 	s.Client.TCP = 0
 	s.Lab.Linger = demoLinger
-	if s.balances() {
+	if s.Balances() {
 		return s.withSync()
 	}
 	s.Lab.MaxPause = s.demoPause() + 500*time.Millisecond
@@ -47,7 +47,7 @@ func (s Spec) forDemo() Spec {
 
 // proxyTracker returns the setting that moves the VIP if the master's server dies. It continues the [[vrrp]] block.
 func (s Spec) proxyTracker() string {
-	udp, _ := s.service("udp") // the downloads use the same port
+	udp, _ := s.Service("udp") // the downloads use the same port
 	return fmt.Sprintf("track = [{ name = \"proxy\", check = { port = %d }, every = %q, fall = %d }]\n",
 		udp.Port, s.Lab.CheckEvery, s.Lab.CheckFall)
 }
@@ -55,7 +55,7 @@ func (s Spec) proxyTracker() string {
 // withSync returns a cluster with connection sync. It keeps what the extra lines already set.
 func (s Spec) withSync() Spec {
 	if !strings.Contains(s.Lab.Extra, "[connection_sync]") {
-		s.Lab.Extra += fmt.Sprintf("\n[connection_sync]\ninterface = %q\nid = %d\n", Interface, routerID)
+		s.Lab.Extra += fmt.Sprintf("\n[connection_sync]\ninterface = %q\nid = %d\n", Interface, RouterID)
 	}
 	load := regexp.MustCompile(`(?m)^\s*load\s*=`)
 	s.Services = slices.Clone(s.Services)
@@ -69,10 +69,10 @@ func (s Spec) withSync() Spec {
 
 // openDownloads opens connections, to show what a step does to them.
 func (d *demo) openDownloads(ctx context.Context) (open probe.Lasting, err error) {
-	udp, _ := d.Spec.service("udp")
+	udp, _ := d.Spec.Service("udp")
 	target := netip.AddrPortFrom(d.Spec.VIP(), udp.Port)
 	err = d.Node(Client).Do(func() error {
-		open, err = probe.OpenLasting(ctx, target, demoDownloads, connectTimeout)
+		open, err = probe.OpenLasting(ctx, target, demoDownloads, ConnectTimeout)
 		return err
 	})
 	return open, err

@@ -17,8 +17,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/lab/traffic"
 )
 
-// demoTimeout limits the time of a demonstration.
-const demoTimeout = 110 * time.Second
+// DemoTimeout limits the time of a demonstration.
+const DemoTimeout = 110 * time.Second
 
 // DemoOptions configures a demonstration.
 type DemoOptions struct {
@@ -41,11 +41,11 @@ type DemoOptions struct {
 // didn't behave as expected.
 func Demo(ctx context.Context, o DemoOptions) (err error) {
 	tooFewDirectors := o.Spec.Lab.Directors < 2
-	tooFewServers := o.Spec.balances() && o.Spec.Lab.RealServers < 2
+	tooFewServers := o.Spec.Balances() && o.Spec.Lab.RealServers < 2
 	if tooFewDirectors || tooFewServers || o.Spec.Client.UDP == 0 {
 		return errors.New("the demo needs two nodes, two real servers and UDP requests")
 	}
-	playCtx, cancel := context.WithTimeoutCause(ctx, demoTimeout, fmt.Errorf("the demo didn't finish within %v", demoTimeout))
+	playCtx, cancel := context.WithTimeoutCause(ctx, DemoTimeout, fmt.Errorf("the demo didn't finish within %v", DemoTimeout))
 	defer cancel()
 
 	d := &demo{out: o.Out}
@@ -130,7 +130,7 @@ func (d *demo) playScene(ctx context.Context, s scene) (outcome, error) {
 	if s.freeze > 0 {
 		err = d.Node(s.step.Node).freeze(ctx, s.freeze)
 	} else {
-		err = d.do(ctx, s.step)
+		err = d.Perform(ctx, s.step)
 	}
 	if err != nil {
 		return o, err

@@ -176,7 +176,7 @@ func (d *demo) report(ctx context.Context, outcomes []outcome) (report.Report, e
 	requests := slicesx.Map(outcomes, func(o outcome) traffic.Report { return o.requests })
 	result, err := d.recorder.finish(ctx, requests)
 	result.Demo = report.Demo{Part: "Failover", InGuest: d.inGuest, Scenes: slicesx.Map(outcomes, outcome.row)}
-	if d.Spec.balances() {
+	if d.Spec.Balances() {
 		result.Demo.Part = "Load balancing"
 	}
 	if fault := judge(outcomes); fault != nil { // the report itself has only one budget for all scenes

@@ -46,7 +46,7 @@ func (s scene) budget() time.Duration {
 
 // scenes returns the scenes of a demonstration.
 func (s Spec) scenes() []scene {
-	if s.balances() {
+	if s.Balances() {
 		return []scene{s.serverDies(), s.serverReturns(), s.masterCrashes()}
 	}
 	scenes := []scene{s.handover(), s.handoverBack(), s.masterPauses(), s.masterCrashes(), s.masterReturns()}
@@ -58,8 +58,8 @@ func (s Spec) scenes() []scene {
 
 // answering returns the servers that answer the client under a master.
 func (s Spec) answering(master string) []string {
-	if s.balances() {
-		return s.nodeNames(KindReal)
+	if s.Balances() {
+		return s.NodeNames(KindReal)
 	}
 	return []string{master}
 }
@@ -109,19 +109,19 @@ func (s Spec) whyTakeoverWaits() string {
 
 func (s Spec) masterCrashes() scene {
 	story := "d1 dies without warning, and d2 takes over."
-	if s.balances() {
+	if s.Balances() {
 		story = "d2 takes over with a synced copy of d1's connection table."
 	}
 	return scene{
 		title:           "Master crashes",
 		story:           story,
 		step:            Step{Do: "crash", Node: "d1"},
-		needsSync:       s.balances(),
+		needsSync:       s.Balances(),
 		master:          "d2",
 		servers:         s.answering("d2"),
 		timers:          s.MasterDown(),
 		whyOutage:       s.whyTakeoverWaits(),
-		breaksDownloads: !s.balances(),
+		breaksDownloads: !s.Balances(),
 		whyBroken:       "d1 was serving them",
 		leavesNoBackup:  true,
 	}
@@ -153,7 +153,7 @@ func (s Spec) proxyDies() scene {
 }
 
 func (s Spec) serverDies() scene {
-	servers := s.nodeNames(KindReal)
+	servers := s.NodeNames(KindReal)
 	return scene{
 		title:           "Real server dies",
 		story:           servers[0] + " stops answering, so haldir takes it out of rotation.",
@@ -169,7 +169,7 @@ func (s Spec) serverDies() scene {
 }
 
 func (s Spec) serverReturns() scene {
-	servers := s.nodeNames(KindReal)
+	servers := s.NodeNames(KindReal)
 	return scene{
 		title:   "Server returns",
 		story:   servers[0] + " passes its health checks and gets traffic again.",

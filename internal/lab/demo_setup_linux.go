@@ -17,7 +17,7 @@ import (
 func (d *demo) introduce(kernel string) {
 	d.say("== %s ==", d.Spec.title())
 	d.say("Nodes d1 and d2 run haldir%s.", phrase.IfSet(" on %s", kernel))
-	if d.Spec.balances() {
+	if d.Spec.Balances() {
 		d.say("The master (d1) holds the virtual IP (VIP), %s, and spreads its", d.Spec.VIP())
 		d.say("traffic over the backends, which are called real servers.")
 	} else {
@@ -35,7 +35,7 @@ func (d *demo) start(ctx context.Context) error {
 	if err := d.Start(ctx); err != nil {
 		return err
 	}
-	if err := d.Node("d1").awaitServing(ctx); err != nil {
+	if err := d.Node("d1").AwaitServing(ctx); err != nil {
 		return err
 	}
 	return d.AwaitWell(ctx)
@@ -58,10 +58,10 @@ var realServerSetups = map[string]string{
 
 // showBalancing prints the setup of the real servers and the master's IPVS table, if the cluster balances.
 func (d *demo) showBalancing(ctx context.Context) error {
-	if !d.Spec.balances() {
+	if !d.Spec.Balances() {
 		return nil
 	}
-	kernel, err := ipvsnl.OpenNetNS(int(d.Node("d1").ns.fd))
+	kernel, err := ipvsnl.OpenNetNS(int(d.Node("d1").NS.FD))
 	if err != nil {
 		return fmt.Errorf("opening the IPVS table of d1: %w", err)
 	}

@@ -24,7 +24,7 @@ var (
 
 // StartDirector starts "haldir run" on the node.
 func (n *Node) StartDirector() error {
-	if n.director.running() {
+	if n.Director.Running() {
 		return fmt.Errorf("starting the director of %s: %w", n.Name, ErrRunning)
 	}
 	argv := []string{
@@ -34,29 +34,26 @@ func (n *Node) StartDirector() error {
 		"--run-dir", n.RunDir(),
 		"--state-dir", n.StateDir(),
 	}
-	p, err := n.ns.start("haldir run on "+n.Name, n.LogPath("haldir"), argv, nil)
+	p, err := n.NS.Start("haldir run on "+n.Name, n.LogPath("haldir"), argv, nil)
 	if err != nil {
 		return err
 	}
-	n.director = p
+	n.Director = p
 	return nil
 }
 
 // Running reports whether the node's supervisor is running.
-func (n *Node) Running() bool { return n.director.running() }
-
-// Ended returns a channel that is closed when the latest supervisor has ended.
-func (n *Node) Ended() <-chan struct{} { return n.director.ended }
+func (n *Node) Running() bool { return n.Director.Running() }
 
 // StopDirector stops haldir on the node as an operator would, and waits until it has exited.
 func (n *Node) StopDirector(ctx context.Context) error {
-	if !n.director.running() {
+	if !n.Director.Running() {
 		return fmt.Errorf("stopping the director of %s: %w", n.Name, ErrNotRunning)
 	}
-	if err := n.director.signal(syscall.SIGTERM); err != nil {
+	if err := n.Director.Signal(syscall.SIGTERM); err != nil {
 		return err
 	}
-	return n.director.wait(ctx)
+	return n.Director.Wait(ctx)
 }
 
 // Status returns the status of the node.
@@ -72,10 +69,10 @@ func (n *Node) Status(ctx context.Context) (api.Status, error) {
 // Processes returns the PIDs of the node's running processes by role, from /proc.
 func (n *Node) Processes() (map[supervisor.Role]int, error) {
 	found := map[supervisor.Role]int{}
-	if !n.director.running() {
+	if !n.Director.Running() {
 		return found, nil
 	}
-	supervisorPID := n.director.cmd.Process.Pid
+	supervisorPID := n.Director.Cmd.Process.Pid
 	found[supervisor.Supervisor] = supervisorPID
 	children, err := childrenOf(supervisorPID)
 	if err != nil {
@@ -85,7 +82,7 @@ func (n *Node) Processes() (map[supervisor.Role]int, error) {
 		// The command line of a child shows its role: "haldir internal-speaker".
 		cmdline, _ := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cmdline"))
 		args := strings.Split(string(cmdline), "\x00")
-		for _, role := range everyRole {
+		for _, role := range EveryRole {
 			if slices.Contains(args, "internal-"+string(role)) {
 				found[role] = pid
 			}

@@ -21,8 +21,7 @@
 //     program is haldir itself.
 //  2. [Cluster.Start] starts the servers and the directors, and [Cluster.AwaitWell] waits until they report a
 //     healthy pair.
-//  3. [Cluster.StartClient] sends a steady stream of requests to the virtual IP (VIP), and [Cluster.StartDownloads]
-//     opens long-lived connections.
+//  3. [Cluster.StartClient] sends a steady stream of requests to the virtual IP (VIP).
 //  4. Get a node with [Cluster.Node] and inject a fault, such as [Node.Crash], [Node.Cut] or [Node.Kill].
 //     [Cluster.Partition] separates the directors from each other.
 //  5. [Cluster.Close] kills the processes and removes everything. If your program is killed first, the next call to

@@ -165,7 +165,7 @@ func (p *pair) checkDoctor() {
 		p.expectFindings(p.d1, "port-mismatch")
 	case ForwardTUN:
 		rs1 := p.Node("rs1")
-		p.must(rs1.ns.sysctl(sysctlSetting{"net/ipv4/conf/tunl0/rp_filter", "1"}))
+		p.must(rs1.NS.Sysctl(SysctlSetting{Path: "net/ipv4/conf/tunl0/rp_filter", Value: "1"}))
 		p.expectFindings(rs1, "rp-filter-tunnel")
 	case ForwardNAT:
 		p.checkClientInSegment()

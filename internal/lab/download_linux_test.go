@@ -7,7 +7,7 @@ import (
 
 func TestDownloadsReportTheirServerAndTheirEnd(t *testing.T) {
 	spec := DefaultSpec(ForwardNone)
-	stream := Service{Name: "download", Protocol: "tcp", Port: servicePort + 1, Stream: true}
+	stream := Service{Name: "download", Protocol: "tcp", Port: ServicePort + 1, Stream: true}
 	spec.Services = append(spec.Services, stream)
 	c := newCluster(t, spec, Options{})
 	must := func(err error) {
@@ -18,9 +18,9 @@ func TestDownloadsReportTheirServerAndTheirEnd(t *testing.T) {
 	}
 	ctx := timeoutContext(t, patience)
 	d1 := c.Node("d1")
-	must(addAddress(d1.ns, Interface, hostPrefix(ipv4.segment, hostVIP)))
+	must(AddAddress(d1.NS, Interface, HostPrefix(IPv4.Segment, HostVIP)))
 	must(d1.StartResponder(ctx))
-	all, err := c.StartDownloads(ctx, 2)
+	all, err := startDownloads(ctx, t, c, 2)
 	must(err)
 	must(all.GoOn(ctx))
 	states := all.State()
@@ -49,8 +49,8 @@ func TestDownloadsReportTheirServerAndTheirEnd(t *testing.T) {
 
 func TestDownloadsNeedAStreamingService(t *testing.T) {
 	c := &Cluster{Spec: DefaultSpec(ForwardNone)}
-	_, err := c.StartDownloads(t.Context(), 1)
+	_, err := startDownloads(t.Context(), t, c, 1)
 	if err == nil || !strings.Contains(err.Error(), "stream = true") {
-		t.Errorf("StartDownloads = %v, want it to ask for a streaming service", err)
+		t.Errorf("startDownloads = %v, want it to ask for a streaming service", err)
 	}
 }

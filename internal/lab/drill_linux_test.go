@@ -69,7 +69,7 @@ func (p *pair) answerers() []string {
 		return []string{"d1"}
 	}
 	var names []string
-	for _, n := range p.servers() {
+	for _, n := range p.Servers() {
 		names = append(names, n.Name)
 	}
 	return names
@@ -152,7 +152,7 @@ func TestRestartedNodeFirstRemovesItsOldAddress(t *testing.T) {
 	p.must(p.d1.StartDirector())
 	p.awaitAPI(p.d1)
 	// The director removes the old address before it opens its API.
-	if has, err := p.d1.Has(p.Spec.VIP()); has || err != nil {
+	if has, err := holdsAddress(p.d1, p.Spec.VIP()); has || err != nil {
 		t.Errorf("the API of d1 answers, and d1 still has the address: %v, %v", has, err)
 	}
 	p.awaitState(p.d1, "backup")

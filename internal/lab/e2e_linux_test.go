@@ -87,10 +87,10 @@ func TestServicesInEveryWayOfForwarding(t *testing.T) {
 func (p *pair) checkForwarding() reportCheck {
 	p.t.Helper()
 	for _, n := range p.Nodes(KindReal) {
-		p.mustFinish(n.VerifyRealServer)
+		p.mustVerifyRealServer(n)
 	}
 	for _, vip := range p.Spec.VIPs() {
-		replies, err := p.WatchReplies(vip)
+		replies, err := watchReplies(p.Cluster, vip)
 		p.must(err)
 		p.awaitServedBy("rs1", "rs2")
 		origins, err := replies.Stop()
@@ -101,16 +101,16 @@ func (p *pair) checkForwarding() reportCheck {
 	p.expectARPOwners(0, "d1")
 	for _, n := range p.Nodes(KindReal) {
 		for _, vip := range p.Spec.VIPs() {
-			has, err := n.Has(vip)
+			has, err := holdsAddress(n, vip)
 			p.must(err)
-			needsVIP := !translates(p.Spec.Lab.Forward)
+			needsVIP := !Translates(p.Spec.Lab.Forward)
 			if has != needsVIP {
 				p.t.Errorf("%s has %s = %v with %s", n.Name, vip, has, p.Spec.Lab.Forward)
 			}
 		}
 	}
 	return func(reports []traffic.Report) {
-		for _, stream := range p.Spec.streams() {
+		for _, stream := range p.Spec.Streams() {
 			p.expectNoLoss(reports, stream, "test")
 		}
 		for _, stream := range p.udpStreams() {
@@ -124,7 +124,7 @@ func (p *pair) checkForwarding() reportCheck {
 func (p *pair) checkReplyPath(origins map[Origin]int) {
 	p.t.Helper()
 	want := []Origin{{Node: "rs1", TTL: 64}, {Node: "rs2", TTL: 64}}
-	if translates(p.Spec.Lab.Forward) {
+	if Translates(p.Spec.Lab.Forward) {
 		want = []Origin{{Node: "d1", TTL: 63}}
 	}
 	for origin, n := range origins {
@@ -144,7 +144,7 @@ func (p *pair) checkReplyPath(origins map[Origin]int) {
 func (p *pair) checkHops(r traffic.Report) {
 	p.t.Helper()
 	want := uint8(63)
-	if translates(p.Spec.Lab.Forward) {
+	if Translates(p.Spec.Lab.Forward) {
 		want = 62
 	}
 	for _, s := range r.Servers {
@@ -214,7 +214,7 @@ func TestRemoveRestoresTheRealServer(t *testing.T) {
 		rs1 := c.Node("rs1")
 		ctx := timeoutContext(t, patience)
 		// Removing must restore this value, not the default.
-		if err := rs1.ns.sysctl(sysctlSetting{"net/ipv4/conf/all/arp_announce", "1"}); err != nil {
+		if err := rs1.NS.Sysctl(SysctlSetting{Path: "net/ipv4/conf/all/arp_announce", Value: "1"}); err != nil {
 			t.Fatal(err)
 		}
 		before := hostState(t, rs1)
@@ -224,7 +224,7 @@ func TestRemoveRestoresTheRealServer(t *testing.T) {
 		if during := hostState(t, rs1); during == before {
 			t.Errorf("applying changed nothing:\n%s", during)
 		}
-		if err := rs1.RemoveRealServer(ctx); err != nil {
+		if err := removeRealServer(ctx, rs1); err != nil {
 			t.Fatal(err)
 		}
 		if after := hostState(t, rs1); after != before {
@@ -238,7 +238,7 @@ func hostState(t *testing.T, n *Node) string {
 	t.Helper()
 	state := ""
 	addresses, err := nldump.Whole(context.Background(), func() ([]netlink.Addr, error) {
-		return n.ns.links.AddrList(nil, netlink.FAMILY_V4)
+		return n.NS.Links.AddrList(nil, netlink.FAMILY_V4)
 	})
 	if err != nil {
 		t.Fatal(err)

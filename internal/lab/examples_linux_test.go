@@ -62,8 +62,8 @@ func TestExampleOfNATSurvivesTheLossOfTheInnerLink(t *testing.T) {
 	hostNumbers := map[string]int{"d1": 2, "d2": 3, "rs1": 11, "rs2": 12}
 	for name, number := range hostNumbers {
 		n := p.Node(name)
-		p.must(cable(n.ns, "eth1", hub.ns, name+"-inner", nil))
-		p.must(addAddress(n.ns, "eth1", hostPrefix(inner, number)))
+		p.must(Cable(n.NS, "eth1", hub.NS, name+"-inner", nil))
+		p.must(AddAddress(n.NS, "eth1", HostPrefix(inner, number)))
 		ip(hub, "link set "+name+"-inner master inner")
 		if n.Kind == KindReal {
 			p.must(n.Cut())

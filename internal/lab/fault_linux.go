@@ -18,7 +18,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
-var everyRole = []supervisor.Role{supervisor.Supervisor, supervisor.Director, supervisor.Speaker, supervisor.Checker}
+// EveryRole lists the processes of a node, the supervisor first.
+var EveryRole = []supervisor.Role{supervisor.Supervisor, supervisor.Director, supervisor.Speaker, supervisor.Checker}
 
 // Kill sends SIGKILL to one of the node's processes and returns its PID.
 func (n *Node) Kill(role supervisor.Role) (int, error) {
@@ -48,12 +49,14 @@ func (n *Node) signal(role supervisor.Role, sig syscall.Signal) (int, error) {
 
 // freeze simulates a pause of the machine, in which haldir does not run and no packet passes.
 func (n *Node) freeze(ctx context.Context, length time.Duration) error {
-	return errors.Join(n.beginFreeze(), syncx.Sleep(ctx, length), n.endFreeze())
+	return errors.Join(n.BeginFreeze(), syncx.Sleep(ctx, length), n.EndFreeze())
 }
 
-func (n *Node) beginFreeze() error { return n.withDaemon(freeze.Begin) }
+// BeginFreeze pauses the machine until EndFreeze: haldir does not run and no packet passes.
+func (n *Node) BeginFreeze() error { return n.withDaemon(freeze.Begin) }
 
-func (n *Node) endFreeze() error { return n.withDaemon(freeze.End) }
+// EndFreeze ends BeginFreeze.
+func (n *Node) EndFreeze() error { return n.withDaemon(freeze.End) }
 
 // withDaemon calls step, which is freeze.Begin or freeze.End, with the node and the PIDs of its haldir processes.
 func (n *Node) withDaemon(step func(freeze.Port, []int) error) error {
@@ -72,7 +75,7 @@ func (n *Node) Reboot(ctx context.Context) error {
 		return err
 	}
 	err := Await(ctx, n.Name+" to give up the address it had", func(context.Context) error {
-		present, err := n.addresses("")
+		present, err := n.Addresses("")
 		if err != nil {
 			return err
 		}
@@ -104,7 +107,7 @@ func (n *Node) forgetSockets() error {
 // asked for one while the cable was cut, it would hold back packets for up to a second, until it asks again.
 func (n *Node) ForgetNeighbours() error {
 	neighbours, err := nldump.Whole(context.Background(), func() ([]netlink.Neigh, error) {
-		return n.ns.links.NeighList(0, netlink.FAMILY_ALL)
+		return n.NS.Links.NeighList(0, netlink.FAMILY_ALL)
 	})
 	if err != nil {
 		return fmt.Errorf("listing the neighbours of %s: %w", n.Name, err)
@@ -113,7 +116,7 @@ func (n *Node) ForgetNeighbours() error {
 		if neighbour.State != netlink.NUD_INCOMPLETE {
 			continue
 		}
-		if err := n.ns.links.NeighDel(&neighbour); err != nil && !errors.Is(err, syscall.ENOENT) {
+		if err := n.NS.Links.NeighDel(&neighbour); err != nil && !errors.Is(err, syscall.ENOENT) {
 			return fmt.Errorf("removing neighbour %s of %s: %w", neighbour.IP, n.Name, err)
 		}
 	}
@@ -135,7 +138,7 @@ func (n *Node) Silence() error {
 func (n *Node) Restore() error {
 	return n.changeSwitchPort(func(links *netlink.Handle, link netlink.Link) error {
 		return errors.Join(
-			enslave(n.cluster.Node(Switch).ns, n.Name),
+			Enslave(n.cluster.Node(Switch).NS, n.Name),
 			setIsolated(links, link, false),
 			links.LinkSetUp(link),
 		)
@@ -147,9 +150,9 @@ func (n *Node) changeSwitchPort(change func(*netlink.Handle, netlink.Link) error
 	if n.Kind == KindSwitch || n.Kind == KindClient {
 		return fmt.Errorf("%s has no port at the switch", n.Name)
 	}
-	ns := n.cluster.Node(Switch).ns
-	return ns.change("changing the switch port of", n.Name, func(link netlink.Link) error {
-		return change(ns.links, link)
+	ns := n.cluster.Node(Switch).NS
+	return ns.Change("changing the switch port of", n.Name, func(link netlink.Link) error {
+		return change(ns.Links, link)
 	})
 }
 

@@ -64,7 +64,7 @@ func TestLinkFaultsAreSeenByTheClientAndTheKernel(t *testing.T) {
 			if err := client.Until(timeoutContext(t, patience), "udp", "no answers", unanswered); err != nil {
 				t.Error(err)
 			}
-			if got, err := d1.Carrier(); got != test.carrier || err != nil {
+			if got, err := hasCarrier(d1); got != test.carrier || err != nil {
 				t.Errorf("carrier of d1 during the fault = %v, %v, want %v", got, err, test.carrier)
 			}
 			if err := d1.Restore(); err != nil {
@@ -73,7 +73,7 @@ func TestLinkFaultsAreSeenByTheClientAndTheKernel(t *testing.T) {
 			if err := client.Until(timeoutContext(t, patience), "udp", "answers again", answered); err != nil {
 				t.Error(err)
 			}
-			if got, err := d1.Carrier(); !got || err != nil {
+			if got, err := hasCarrier(d1); !got || err != nil {
 				t.Errorf("carrier of d1 after the fault = %v, %v, want true", got, err)
 			}
 			r := finalUDPReport(t, client, "start")
@@ -160,10 +160,10 @@ func TestPartitionSeparatesOnlyTheDirectors(t *testing.T) {
 func TestRebootEndsTheWaitForAnUnansweredARPRequest(t *testing.T) {
 	p := newPair(t, DefaultSpec(ForwardNone))
 	d1 := p.Node("d1")
-	absent := host(ipv4.segment, 77)
+	absent := Host(IPv4.Segment, 77)
 	waiting := func() bool {
 		neighbours := testenv.List(t, func() ([]netlink.Neigh, error) {
-			return d1.ns.links.NeighList(0, netlink.FAMILY_V4)
+			return d1.NS.Links.NeighList(0, netlink.FAMILY_V4)
 		})
 		return slices.ContainsFunc(neighbours, func(n netlink.Neigh) bool {
 			return n.IP.Equal(absent.AsSlice()) && n.State == netlink.NUD_INCOMPLETE
@@ -179,8 +179,8 @@ func TestRebootEndsTheWaitForAnUnansweredARPRequest(t *testing.T) {
 		_, err = conn.Write([]byte("anybody there?"))
 		return err
 	}
-	slowRetries := sysctlSetting{"net/ipv4/neigh/" + Interface + "/retrans_time_ms", "60000"}
-	testenv.Must(t, d1.ns.sysctl(slowRetries))
+	slowRetries := SysctlSetting{Path: "net/ipv4/neigh/" + Interface + "/retrans_time_ms", Value: "60000"}
+	testenv.Must(t, d1.NS.Sysctl(slowRetries))
 	testenv.Must(t, d1.Crash())
 	testenv.Await(t, "the kernel of d1 to ask for a neighbour", func() bool {
 		_ = d1.Do(sendToAbsent)
@@ -196,7 +196,7 @@ func TestRebootForgetsTheSocketsOfKilledServers(t *testing.T) {
 	p := newPair(t, DefaultSpec(ForwardNone))
 	d1 := p.Node("d1")
 	ctx := timeoutContext(t, patience)
-	testenv.Must(t, d1.awaitServing(ctx))
+	testenv.Must(t, d1.AwaitServing(ctx))
 	address := netip.AddrPortFrom(p.Spec.VIP(), 4711).String()
 	var server net.Listener
 	testenv.Must(t, d1.Do(func() (err error) {

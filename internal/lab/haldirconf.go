@@ -10,24 +10,24 @@ import (
 	"github.com/haldir-lb/haldir/internal/lab/traffic"
 )
 
-// routerName is the [[vrrp]] block of the generated config.
-const routerName = "lab"
+// RouterName is the [[vrrp]] block of the generated config.
+const RouterName = "lab"
 
-// routerID is its VRID.
-const routerID = 51
+// RouterID is its VRID.
+const RouterID = 51
 
 // topPriority is the priority of the first director. The other directors have priorities close to
 // it, so that all have a small skew.
 const topPriority = 254
 
-// priority returns the priority of the director with this index.
-func priority(i int) int { return topPriority - 4*i }
+// Priority returns the priority of the director with this index.
+func Priority(i int) int { return topPriority - 4*i }
 
 // MasterDown returns the time without adverts after which the first backup takes over: 3 * interval + skew
 // (RFC 9568, section 6.1). A crash of the master right after an advert causes at least this outage.
 func (s Spec) MasterDown() time.Duration {
 	interval := s.Lab.Interval
-	backupPriority := priority(1)
+	backupPriority := Priority(1)
 	skew := time.Duration(256-backupPriority) * interval / 256
 	return 3*interval + skew
 }
@@ -43,13 +43,13 @@ func (s Spec) RemovalFloor() time.Duration {
 func (s Spec) Configuration() string {
 	var b strings.Builder
 	b.WriteString("[[vrrp]]\n")
-	fmt.Fprintf(&b, "name      = %q\n", routerName)
+	fmt.Fprintf(&b, "name      = %q\n", RouterName)
 	fmt.Fprintf(&b, "interface = %q\n", Interface)
-	fmt.Fprintf(&b, "router_id = %d\n", routerID)
+	fmt.Fprintf(&b, "router_id = %d\n", RouterID)
 
 	var priorities []string
 	for i := range s.Lab.Directors {
-		entry := fmt.Sprintf("%s = %d", directorName(i), priority(i))
+		entry := fmt.Sprintf("%s = %d", directorName(i), Priority(i))
 		priorities = append(priorities, entry)
 	}
 	fmt.Fprintf(&b, "priority  = { %s }\n", strings.Join(priorities, ", "))
@@ -63,11 +63,11 @@ func (s Spec) Configuration() string {
 	}
 
 	var addresses []string
-	for _, f := range s.families() {
-		vip := hostPrefix(f.segment, hostVIP)
+	for _, f := range s.Families() {
+		vip := HostPrefix(f.Segment, HostVIP)
 		addresses = append(addresses, fmt.Sprintf("%q", vip))
 		if s.Lab.Forward == ForwardNAT {
-			inside := hostPrefix(f.segment, hostInside)
+			inside := HostPrefix(f.Segment, HostInside)
 			addresses = append(addresses, fmt.Sprintf("%q", inside))
 		}
 	}
@@ -78,8 +78,8 @@ func (s Spec) Configuration() string {
 
 	if s.Lab.Forward != ForwardNone {
 		for _, service := range s.Services {
-			for _, f := range s.families() {
-				s.writeService(&b, service, f)
+			for _, f := range s.Families() {
+				s.WriteService(&b, service, f)
 			}
 		}
 	}
@@ -91,8 +91,9 @@ func (s Spec) Configuration() string {
 
 func withFinalNewline(text string) string { return strings.TrimSuffix(text, "\n") + "\n" }
 
-func (s Spec) writeService(b *strings.Builder, service Service, f networks) {
-	vip := host(f.segment, hostVIP)
+// WriteService writes the [[service]] block of a service in one IP family.
+func (s Spec) WriteService(b *strings.Builder, service Service, f Networks) {
+	vip := Host(f.Segment, HostVIP)
 	b.WriteString("\n[[service]]\n")
 	fmt.Fprintf(b, "name      = %q\n", traffic.StreamName(service.Name, vip))
 	fmt.Fprintf(b, "listen    = [%q]\n", netip.AddrPortFrom(vip, service.Port))
@@ -113,11 +114,11 @@ func (s Spec) writeService(b *strings.Builder, service Service, f networks) {
 		b.WriteString("via     = \"vip\"\n")
 	}
 
-	for _, p := range s.layout() {
+	for _, p := range s.Layout() {
 		if !s.serves(p.kind) {
 			continue
 		}
-		server := p.address(f).Addr()
+		server := p.Address(f).Addr()
 		address := server.String()
 		if service.RealPort != 0 && service.RealPort != service.Port {
 			address = netip.AddrPortFrom(server, service.RealPort).String()

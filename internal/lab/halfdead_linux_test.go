@@ -38,7 +38,7 @@ func (p *pair) waitAtLeast(span time.Duration) {
 // master.
 func TestResumedMasterDoesNotAnnounce(t *testing.T) {
 	p := newAnnouncingPair(t, "2s")
-	for _, role := range everyRole {
+	for _, role := range EveryRole {
 		_, err := p.d1.Pause(role)
 		p.must(err)
 	}
@@ -46,7 +46,7 @@ func TestResumedMasterDoesNotAnnounce(t *testing.T) {
 	p.waitAtLeast(3 * time.Second)
 	p.stopARP()
 	p.watchARP()
-	for _, role := range slices.Backward(everyRole) { // the supervisor last, because it replaces hanging processes
+	for _, role := range slices.Backward(EveryRole) { // the supervisor last, because it replaces hanging processes
 		_, err := p.d1.Resume(role)
 		p.must(err)
 	}

@@ -49,7 +49,7 @@ func TestAFailoverOnRequestLosesNothing(t *testing.T) {
 	}
 	// When the command returns, d1 must already have removed the addresses.
 	for _, vip := range p.Spec.VIPs() {
-		if has, err := p.d1.Has(vip); has || err != nil {
+		if has, err := holdsAddress(p.d1, vip); has || err != nil {
 			t.Errorf("d1 still has %s: %v, %v", vip, has, err)
 		}
 	}
@@ -90,7 +90,7 @@ func TestAFailoverOnRequestLosesNothing(t *testing.T) {
 	p.awaitHolders(p.d1)
 	reports := p.stopClient()
 	for _, phase := range []string{"test", "back", "maintenance"} {
-		for _, stream := range p.Spec.streams() {
+		for _, stream := range p.Spec.Streams() {
 			p.expectNoLoss(reports, stream, phase)
 		}
 	}

@@ -70,7 +70,7 @@ scheduler = "rr"
 		k.listen(c.Node(name))
 	}
 	if setup.realD2 {
-		address := host(ipv4.segment, hostDirector+1)
+		address := Host(IPv4.Segment, HostDirector+1)
 		reals = append(reals, fmt.Sprintf("{ address = %q, weight = 0 }", address))
 		k.listen(k.d2)
 	}
@@ -333,7 +333,7 @@ func TestDrainEndsWithTheLastConnection(t *testing.T) {
 
 	drain := func(vip netip.Addr, timeout string) (string, error) {
 		server := k.realAddress("rs1", vip).String()
-		return k.d2.runCommand(timeoutContext(t, patience), "drain", "kept", server, "--here", "--timeout", timeout)
+		return runCommand(timeoutContext(t, patience), k.d2, "drain", "kept", server, "--here", "--timeout", timeout)
 	}
 	vips := k.Spec.VIPs()
 	if out, err := drain(vips[0], "6s"); err == nil || !strings.Contains(out+err.Error(), "1 connection cut") {
@@ -377,7 +377,7 @@ func TestFailoverWithoutRelayOfServicesReportsWhatItCuts(t *testing.T) {
 	k := newKeeping(t, keepingSetup{forward: ForwardDR, linger: "1m", realD2: true})
 	k.startBackup()
 	talks := k.open()
-	out, err := k.d1.runCommand(timeoutContext(t, patience), "failover")
+	out, err := runCommand(timeoutContext(t, patience), k.d1, "failover")
 	k.must(err)
 	if want := "2 connections cut; [connection_sync] would keep them"; strings.Count(out, want) != 2 {
 		t.Errorf("the output is\n%swant %q for each family", out, want)
@@ -410,7 +410,7 @@ func TestLingerOfServicesEndsWellAfterAFailure(t *testing.T) {
 	t.Run("a real server leaves", func(t *testing.T) {
 		k, talks := begin(t)
 		server := k.realAddress(talks[0].server.(namedConn).server, k.Spec.VIP()).String()
-		_, err := k.d1.runCommand(timeoutContext(t, patience), "disable", "kept", server, "--here")
+		_, err := runCommand(timeoutContext(t, patience), k.d1, "disable", "kept", server, "--here")
 		k.must(err)
 		k.expectResets(talks[:1])
 		k.push("on the other servers", talks[1:])
@@ -437,7 +437,7 @@ func TestDrainWaitsForTheConnectionsThatLinger(t *testing.T) {
 	talks := k.open()
 	k.failover(k.d1, k.d2, len(talks))
 	server := k.realAddress("rs1", k.Spec.VIP()).String()
-	_, err := k.d2.runCommand(timeoutContext(t, patience), "drain", "kept", server, "--here")
+	_, err := runCommand(timeoutContext(t, patience), k.d2, "drain", "kept", server, "--here")
 	k.must(err)
 	status, err := k.d2.Status(timeoutContext(t, patience))
 	k.must(err)

@@ -20,17 +20,17 @@ const killTimeout = 30 * time.Second
 // no process notices the death of another. It kills the supervisor last, because the kernel continues the stopped
 // children of a dead parent.
 func (n *Node) KillAll() error {
-	if !n.director.running() {
+	if !n.Director.Running() {
 		return fmt.Errorf("killing %s: %w", n.Name, ErrNotRunning)
 	}
-	pauseErr := n.director.signal(syscall.SIGSTOP)
+	pauseErr := n.Director.Signal(syscall.SIGSTOP)
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
 	childrenErr := Await(ctx, "the end of the processes of "+n.Name, func(context.Context) error {
-		return killChildren(n.director.cmd.Process.Pid)
+		return killChildren(n.Director.Cmd.Process.Pid)
 	})
-	killErr := n.director.signal(syscall.SIGKILL)
-	<-n.director.ended
+	killErr := n.Director.Signal(syscall.SIGKILL)
+	<-n.Director.Ended
 	return errors.Join(pauseErr, childrenErr, killErr)
 }
 

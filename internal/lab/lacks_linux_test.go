@@ -14,13 +14,13 @@ const extra = "extra"
 func (p *pair) addExtra(n *Node) {
 	p.t.Helper()
 	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: extra}, PeerName: extra + "-end"}
-	p.must(n.ns.links.LinkAdd(veth))
-	p.must(setUp(n.ns, extra))
+	p.must(n.NS.Links.LinkAdd(veth))
+	p.must(SetUp(n.NS, extra))
 }
 
 func (p *pair) removeExtra(n *Node) {
 	p.t.Helper()
-	p.must(n.ns.change("removing", extra, n.ns.links.LinkDel))
+	p.must(n.NS.Change("removing", extra, n.NS.Links.LinkDel))
 }
 
 // awaitExactVerdict waits until all directors report the same verdict.

@@ -8,51 +8,51 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// networks are the networks of the lab in one IP family. The comments list the nodes in each network.
-type networks struct {
-	segment    netip.Prefix // router, directors, real servers
+// Networks are the networks of the lab in one IP family. The comments list the nodes in each network.
+type Networks struct {
+	Segment    netip.Prefix // router, directors, real servers
 	private    netip.Prefix // with PrivateReal: second router, directors, real servers
 	uplink     netip.Prefix // the two routers
-	clientSide netip.Prefix // router, client
+	ClientSide netip.Prefix // router, client
 }
 
 // These networks are private, or reserved for documentation (RFC 5737, RFC 3849).
 var (
-	ipv4 = networks{
-		segment:    netip.MustParsePrefix("192.0.2.0/24"),
+	IPv4 = Networks{
+		Segment:    netip.MustParsePrefix("192.0.2.0/24"),
 		private:    netip.MustParsePrefix("10.0.0.0/24"),
 		uplink:     netip.MustParsePrefix("10.0.1.0/24"),
-		clientSide: netip.MustParsePrefix("198.51.100.0/24"),
+		ClientSide: netip.MustParsePrefix("198.51.100.0/24"),
 	}
-	ipv6 = networks{
-		segment:    netip.MustParsePrefix("2001:db8:0:1::/64"),
+	IPv6 = Networks{
+		Segment:    netip.MustParsePrefix("2001:db8:0:1::/64"),
 		private:    netip.MustParsePrefix("fd00:0:0:1::/64"),
 		uplink:     netip.MustParsePrefix("fd00:0:0:2::/64"),
-		clientSide: netip.MustParsePrefix("2001:db8:0:2::/64"),
+		ClientSide: netip.MustParsePrefix("2001:db8:0:2::/64"),
 	}
 )
 
-// families returns the networks of each IP family in the lab.
-func (s Spec) families() []networks {
+// Families returns the networks of each IP family in the lab.
+func (s Spec) Families() []Networks {
 	if s.Lab.IPv6 {
-		return []networks{ipv4, ipv6}
+		return []Networks{IPv4, IPv6}
 	}
-	return []networks{ipv4}
+	return []Networks{IPv4}
 }
 
 // Host numbers within the networks.
 const (
-	hostRouter   = 1
+	HostRouter   = 1
 	hostRouter2  = 9 // in the network of the two routers
-	hostClient   = 2
-	hostDirector = 2  // the first director
-	hostReal     = 11 // the first real server
-	hostVIP      = 100
-	hostInside   = 101 // the real servers' gateway with ForwardNAT
+	HostClient   = 2
+	HostDirector = 2  // the first director
+	HostReal     = 11 // the first real server
+	HostVIP      = 100
+	HostInside   = 101 // the real servers' gateway with ForwardNAT
 )
 
-// clientAddresses is the number of source addresses of the client.
-const clientAddresses = 8
+// ClientAddresses is the number of source addresses of the client.
+const ClientAddresses = 8
 
 // The names of the nodes in every lab. Directors are named d1, d2 and so on, real servers rs1, rs2 and so on.
 const (
@@ -85,9 +85,9 @@ const (
 	KindReal
 )
 
-// host returns the address with this host number, which has the same digits in both families: 192.0.2.11 and
+// Host returns the address with this host number, which has the same digits in both families: 192.0.2.11 and
 // 2001:db8:0:1::11.
-func host(network netip.Prefix, number int) netip.Addr {
+func Host(network netip.Prefix, number int) netip.Addr {
 	b := network.Masked().Addr().AsSlice()
 	last := len(b) - 1
 	if network.Addr().Is6() {
@@ -107,92 +107,92 @@ func decimalDigits(number int) byte {
 	return byte(tens<<4 | ones)
 }
 
-// vipPort returns a port of the VIP.
-func (f networks) vipPort(port uint16) netip.AddrPort {
-	return netip.AddrPortFrom(host(f.segment, hostVIP), port)
+// VIPPort returns a port of the VIP.
+func (f Networks) VIPPort(port uint16) netip.AddrPort {
+	return netip.AddrPortFrom(Host(f.Segment, HostVIP), port)
 }
 
-// hostPrefix is like host, with the prefix length of the network.
-func hostPrefix(network netip.Prefix, number int) netip.Prefix {
-	return netip.PrefixFrom(host(network, number), network.Bits())
+// HostPrefix is like Host, with the prefix length of the network.
+func HostPrefix(network netip.Prefix, number int) netip.Prefix {
+	return netip.PrefixFrom(Host(network, number), network.Bits())
 }
 
 // VIP returns the VIP that the client uses.
-func (s Spec) VIP() netip.Addr { return host(ipv4.segment, hostVIP) }
+func (s Spec) VIP() netip.Addr { return Host(IPv4.Segment, HostVIP) }
 
 // VIPs returns the VIPs of all families, IPv4 first.
 func (s Spec) VIPs() []netip.Addr {
-	return slicesx.Map(s.families(), func(f networks) netip.Addr {
-		return host(f.segment, hostVIP)
+	return slicesx.Map(s.Families(), func(f Networks) netip.Addr {
+		return Host(f.Segment, HostVIP)
 	})
 }
 
-// place is the position of a node in the networks.
-type place struct {
-	name   string
+// Place is the position of a node in the networks.
+type Place struct {
+	Name   string
 	kind   Kind
-	number int // the host number in its network, as for the function host
-	// gateway is the host number of the default router in that network; 0 for none.
-	gateway int
+	number int // the host number in its network, as for the function Host
+	// Gateway is the host number of the default router in that network; 0 for none.
+	Gateway int
 	mac     net.HardwareAddr
 	private bool // the node is only in the private network
 }
 
-// network returns the network of a node other than the switch.
-func (p place) network(f networks) netip.Prefix {
+// Network returns the network of a node other than the switch.
+func (p Place) Network(f Networks) netip.Prefix {
 	switch {
 	case p.kind == KindClient:
-		return f.clientSide
+		return f.ClientSide
 	case p.private:
 		return f.private
 	}
-	return f.segment
+	return f.Segment
 }
 
-// address returns the node's address in a family; invalid for the switch.
-func (p place) address(f networks) netip.Prefix {
+// Address returns the node's address in a family; invalid for the switch.
+func (p Place) Address(f Networks) netip.Prefix {
 	if p.kind == KindSwitch {
 		return netip.Prefix{}
 	}
-	return hostPrefix(p.network(f), p.number)
+	return HostPrefix(p.Network(f), p.number)
 }
 
-// layout returns the positions of the switch, router, client, directors and real servers.
-func (s Spec) layout() []place {
-	places := []place{
-		{name: Switch, kind: KindSwitch},
-		{name: Router, kind: KindRouter, number: hostRouter, mac: mac(hostRouter)},
-		{name: Client, kind: KindClient, number: hostClient, gateway: hostRouter, mac: mac(0xc1)},
+// Layout returns the positions of the switch, router, client, directors and real servers.
+func (s Spec) Layout() []Place {
+	places := []Place{
+		{Name: Switch, kind: KindSwitch},
+		{Name: Router, kind: KindRouter, number: HostRouter, mac: MAC(HostRouter)},
+		{Name: Client, kind: KindClient, number: HostClient, Gateway: HostRouter, mac: MAC(0xc1)},
 	}
 	if s.Lab.PrivateReal {
-		places = append(places, place{
-			name:    Router2,
+		places = append(places, Place{
+			Name:    Router2,
 			kind:    KindRouter,
-			number:  hostRouter,
-			mac:     mac(0xc2),
+			number:  HostRouter,
+			mac:     MAC(0xc2),
 			private: true,
 		})
 	}
 	for i := range s.Lab.Directors {
-		places = append(places, place{
-			name:    directorName(i),
+		places = append(places, Place{
+			Name:    directorName(i),
 			kind:    KindDirector,
-			number:  hostDirector + i,
-			gateway: hostRouter,
-			mac:     mac(hostDirector + i),
+			number:  HostDirector + i,
+			Gateway: HostRouter,
+			mac:     MAC(HostDirector + i),
 		})
 	}
-	gateway := hostRouter
+	gateway := HostRouter
 	if s.Lab.Forward == ForwardNAT {
-		gateway = hostInside
+		gateway = HostInside
 	}
 	for i := range s.Lab.RealServers {
-		places = append(places, place{
-			name:    realName(i),
+		places = append(places, Place{
+			Name:    RealName(i),
 			kind:    KindReal,
-			number:  hostReal + i,
-			gateway: gateway,
-			mac:     mac(hostReal + i),
+			number:  HostReal + i,
+			Gateway: gateway,
+			mac:     MAC(HostReal + i),
 			private: s.Lab.PrivateReal,
 		})
 	}
@@ -204,18 +204,20 @@ func (s Spec) serves(k Kind) bool {
 	return k == KindReal || (k == KindDirector && s.Lab.DirectorsServe)
 }
 
-// poolSize returns the number of real servers of each service.
-func (s Spec) poolSize() int {
-	servers := slicesx.Filter(s.layout(), func(p place) bool { return s.serves(p.kind) })
+// PoolSize returns the number of real servers of each service.
+func (s Spec) PoolSize() int {
+	servers := slicesx.Filter(s.Layout(), func(p Place) bool { return s.serves(p.kind) })
 	return len(servers)
 }
 
 func directorName(i int) string { return fmt.Sprintf("d%d", i+1) }
-func realName(i int) string     { return fmt.Sprintf("rs%d", i+1) }
 
-// mac returns a locally administered address that shows the host number in
+// RealName returns the name of the real server with this index.
+func RealName(i int) string { return fmt.Sprintf("rs%d", i+1) }
+
+// MAC returns a locally administered address that shows the host number in
 // decimal digits: 02:00:00:00:00:11 is 192.0.2.11.
-func mac(number int) net.HardwareAddr {
+func MAC(number int) net.HardwareAddr {
 	if number > 99 {
 		return net.HardwareAddr{2, 0, 0, 0, 0, byte(number)}
 	}

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -93,33 +91,4 @@ func traces(t *testing.T, id string) []string {
 		found = append(found, names...)
 	}
 	return found
-}
-
-func TestTwoLabsAtOnceDoNotDisturbEachOther(t *testing.T) {
-	a := newCluster(t, DefaultSpec(ForwardNone), Options{})
-	b := newCluster(t, DefaultSpec(ForwardNone), Options{})
-	sameNamespace := a.Node("d1").Namespace() == b.Node("d1").Namespace()
-	if a.Dir() == b.Dir() || sameNamespace {
-		t.Fatalf("both labs are in %s", a.Dir())
-	}
-	vip := hostPrefix(ipv4.segment, hostVIP)
-	if err := addAddress(a.Node("d1").ns, Interface, vip); err != nil {
-		t.Fatal(err)
-	}
-	if has, err := b.Node("d1").Has(b.Spec.VIP()); has || err != nil {
-		t.Errorf("the other lab's d1 has the address = %v, %v, want false", has, err)
-	}
-	if err := a.Close(); err != nil {
-		t.Fatal(err)
-	}
-	awaitReachable(t, b.Node(Router), b.Node("d1"))
-}
-
-// The first "ip netns add" on a machine mounts the folder of the namespaces onto itself, which would
-// hide existing namespaces. Therefore the lab mounts it first.
-func TestIPNetnsDoesNotHideTheNamespaces(t *testing.T) {
-	newCluster(t, DefaultSpec(ForwardNone), Options{})
-	if err := unix.Mount("", netnsRoot, "none", unix.MS_SHARED|unix.MS_REC, ""); err != nil {
-		t.Errorf("sharing %s: %v, want it to be a mount point", netnsRoot, err)
-	}
 }

@@ -43,7 +43,7 @@ func (r *logReader) awaitMatch(format string, args ...any) {
 func TestLogWarnsOnlyOfFailures(t *testing.T) {
 	spec := DefaultSpec(ForwardNone)
 	spec.Lab.Interval = 400 * time.Millisecond // a busy machine must not cause a takeover
-	spec.Lab.Extra = fmt.Sprintf(`track = [{ check = { port = %d }, every = "300ms" }]`, servicePort)
+	spec.Lab.Extra = fmt.Sprintf(`track = [{ check = { port = %d }, every = "300ms" }]`, ServicePort)
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
 	p := &pair{Cluster: c, t: t, d1: c.Node("d1"), d2: c.Node("d2")}
 	d1 := &logReader{pair: p, node: p.d1}
@@ -52,7 +52,7 @@ func TestLogWarnsOnlyOfFailures(t *testing.T) {
 		t.Helper()
 		step := Step{Do: what, Node: n.Name}
 		ctx := timeoutContext(t, patience)
-		p.must(c.do(ctx, step))
+		p.must(c.Perform(ctx, step))
 	}
 	awaitLine := func(r *logReader, level, message, rest string) {
 		t.Helper()
@@ -83,7 +83,7 @@ func TestLogWarnsOnlyOfFailures(t *testing.T) {
 		}
 	}
 
-	tracker := fmt.Sprintf("tcp 127.0.0.1:%d", servicePort)
+	tracker := fmt.Sprintf("tcp 127.0.0.1:%d", ServicePort)
 	do(p.d1, "close")
 	awaitLine(d1, "WARN", "tracker is down", `tracker="`+tracker+`" cause="connection refused`)
 	awaitLine(d1, "WARN", "gave up the master role", `to=d2 cause="`+tracker+` is down \(connection refused`)

@@ -100,7 +100,7 @@ var faults = []fault{
 // last, because the supervisor replaces suspended processes.
 func everyProcess(do string) []Step {
 	var steps []Step
-	for _, role := range everyRole {
+	for _, role := range EveryRole {
 		steps = append(steps, Step{Do: do, Node: "d1", Process: string(role)})
 	}
 	if do == "resume" {
@@ -170,7 +170,7 @@ func (p *pair) playFault(f fault) {
 func (p *pair) play(steps ...Step) {
 	p.t.Helper()
 	for _, s := range steps {
-		if err := p.do(timeoutContext(p.t, patience), s); err != nil {
+		if err := p.Perform(timeoutContext(p.t, patience), s); err != nil {
 			p.t.Fatalf("%s: %v", s, err)
 		}
 	}

@@ -33,16 +33,16 @@ var ways = []way{
 }
 
 // everyWayConfig returns the configuration of a service for each way and IP family.
-func (s Spec) everyWayConfig() string {
+func everyWayConfig(s Spec) string {
 	var b strings.Builder
-	for _, f := range s.families() {
-		vip := host(f.segment, hostVIP)
+	for _, f := range s.Families() {
+		vip := Host(f.Segment, HostVIP)
 		for _, way := range ways {
 			name := traffic.StreamName(fmt.Sprintf("way-%d-tcp", way.port), vip)
 			fmt.Fprintf(&b, "[[service]]\nname = %q\nlisten = [\"%s\"]\nscheduler = \"rr\"\n%s\n",
 				name, netip.AddrPortFrom(vip, way.port), way.keys)
 			for i := range s.Lab.RealServers {
-				server := host(f.segment, hostReal+i)
+				server := Host(f.Segment, HostReal+i)
 				at := server.String()
 				if way.listen != way.port {
 					at = netip.AddrPortFrom(server, way.listen).String()
@@ -61,7 +61,7 @@ func TestEveryWayToReceiveOnOneRealServerAtOnce(t *testing.T) {
 	testenv.IPVS(t)
 	testenv.GUE(t)
 	spec := dualStackSpec(ForwardDR)
-	spec.Lab.Extra = spec.everyWayConfig()
+	spec.Lab.Extra = everyWayConfig(spec)
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
 	p := &pair{Cluster: c, t: t}
 	for _, n := range p.Nodes(KindReal) {
@@ -74,9 +74,9 @@ func TestEveryWayToReceiveOnOneRealServerAtOnce(t *testing.T) {
 	p.mustDo(p.d1, func() error { return netif.WriteSysctl("net/ipv4/vs/pmtu_disc", "0") })
 	p.must(p.d1.StartDirector())
 	p.awaitState(p.d1, "master")
-	p.awaitPool(p.d1, spec.poolSize())
+	p.awaitPool(p.d1, spec.PoolSize())
 	for _, n := range p.Nodes(KindReal) {
-		if err := n.VerifyRealServer(timeoutContext(t, patience)); err != nil {
+		if err := n.RealServer(timeoutContext(t, patience), "verify", "-c", p.ConfigPath, "--node", n.Name); err != nil {
 			t.Error(err)
 		}
 	}
@@ -97,12 +97,12 @@ func TestEveryWayToReceiveOnOneRealServerAtOnce(t *testing.T) {
 func (p *pair) checkLowerMTU() {
 	p.t.Helper()
 	p.mustRun(p.Node(Client), "ip", "link", "set", "dev", Interface, "gso_max_segs", "1")
-	for _, f := range p.Spec.families() {
+	for _, f := range p.Spec.Families() {
 		for i := range p.Spec.Lab.RealServers {
-			server := host(f.segment, hostReal+i).String()
+			server := Host(f.Segment, HostReal+i).String()
 			p.mustRun(p.d1, "ip", "route", "add", server, "dev", Interface, "mtu", "1400")
 		}
-		vip := host(f.segment, hostVIP)
+		vip := Host(f.Segment, HostVIP)
 		fits := "mtu 1368" // for GUE, which has the largest header
 		if vip.Is6() {
 			fits = "mtu 1348"
@@ -115,7 +115,7 @@ func (p *pair) checkLowerMTU() {
 			}
 		}
 		err := Await(timeoutContext(p.t, patience), "the client to learn the MTU", func(ctx context.Context) error {
-			learned, err := run(ctx, p.Node(Client).ns, "ip", "route", "get", vip.String())
+			learned, err := Run(ctx, p.Node(Client).NS, "ip", "route", "get", vip.String())
 			if err == nil && !strings.Contains(learned, fits) {
 				err = fmt.Errorf("its route to %s is %q, want %s", vip, learned, fits)
 			}
@@ -163,16 +163,16 @@ func (p *pair) checkWay(target netip.AddrPort, by way) {
 // would bypass the director.
 func (p *pair) checkClientInSegment() {
 	p.t.Helper()
-	for _, f := range p.Spec.families() {
-		gateway := host(f.segment, hostInside)
+	for _, f := range p.Spec.Families() {
+		gateway := Host(f.Segment, HostInside)
 		for _, real := range p.Nodes(KindReal) {
 			p.mustRun(real, "ip", "route", "add", gateway.String(), "dev", Interface)
-			p.mustRun(real, "ip", "route", "del", f.segment.String(), "dev", Interface)
+			p.mustRun(real, "ip", "route", "del", f.Segment.String(), "dev", Interface)
 		}
-		near := host(f.segment, hostRouter)
+		near := Host(f.Segment, HostRouter)
 		source := netip.AddrPortFrom(near, 0)
-		vip := host(f.segment, hostVIP)
-		target := netip.AddrPortFrom(vip, servicePort)
+		vip := Host(f.Segment, HostVIP)
+		target := netip.AddrPortFrom(vip, ServicePort)
 		if _, err := p.request(p.Node(Router), source, target); err != nil {
 			p.t.Errorf("a client in the segment: %v", err)
 		}
@@ -243,7 +243,7 @@ func (p *pair) upload(n *Node, from, to netip.AddrPort, size int) (string, error
 // clientOf returns the client's first address in the IP family of target.
 func (p *pair) clientOf(target netip.AddrPort) netip.Addr {
 	if target.Addr().Is6() {
-		return host(ipv6.clientSide, hostClient)
+		return Host(IPv6.ClientSide, HostClient)
 	}
-	return host(ipv4.clientSide, hostClient)
+	return Host(IPv4.ClientSide, HostClient)
 }

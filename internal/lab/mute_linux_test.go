@@ -13,10 +13,10 @@ import (
 
 const muteTable = "haldir-lab"
 
-// Deafen drops all adverts between the directors, but no other packets. Undeafen ends it. It needs
+// deafen drops all adverts between the directors, but no other packets. undeafen ends it. It needs
 // nf_tables.
-func (c *Cluster) Deafen() error {
-	return c.onDirectors("dropping adverts", func(conn *nftables.Conn) {
+func deafen(c *Cluster) error {
+	return onDirectors(c, "dropping adverts", func(conn *nftables.Conn) {
 		table := conn.AddTable(&nftables.Table{Family: nftables.TableFamilyIPv4, Name: muteTable})
 		chain := conn.AddChain(&nftables.Chain{
 			Table:    table,
@@ -37,15 +37,15 @@ func (c *Cluster) Deafen() error {
 	})
 }
 
-// Undeafen ends Deafen.
-func (c *Cluster) Undeafen() error {
-	return c.onDirectors("letting adverts through", func(conn *nftables.Conn) {
+// undeafen ends deafen.
+func undeafen(c *Cluster) error {
+	return onDirectors(c, "letting adverts through", func(conn *nftables.Conn) {
 		conn.DelTable(&nftables.Table{Family: nftables.TableFamilyIPv4, Name: muteTable})
 	})
 }
 
 // onDirectors changes the nftables rules of every director.
-func (c *Cluster) onDirectors(what string, change func(*nftables.Conn)) error {
+func onDirectors(c *Cluster, what string, change func(*nftables.Conn)) error {
 	var errs []error
 	for _, n := range c.Nodes(KindDirector) {
 		err := n.Do(func() error {

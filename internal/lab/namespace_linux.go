@@ -13,21 +13,21 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/osthread"
 )
 
-// namespace is a network namespace with its own host name, and a thread that starts processes in it. The processes
+// Namespace is a network namespace with its own host name, and a thread that starts processes in it. The processes
 // get their death signal when that thread ends, so close the namespace only after they have ended.
-type namespace struct {
-	name  string // below netnsRoot
-	fd    netns.NsHandle
-	links *netlink.Handle // netlink inside the namespace; usable from any thread
+type Namespace struct {
+	Name  string // below netnsRoot
+	FD    netns.NsHandle
+	Links *netlink.Handle // netlink inside the namespace; usable from any thread
 	calls chan func()     // the functions for the namespace's thread to run
 	ended chan struct{}   // closed when the thread has run its last function
 }
 
-// newNamespace creates a named namespace with lo up.
-func newNamespace(name string) (*namespace, error) {
-	n := &namespace{
-		name:  name,
-		fd:    netns.None(),
+// NewNamespace creates a named namespace with lo up.
+func NewNamespace(name string) (*Namespace, error) {
+	n := &Namespace{
+		Name:  name,
+		FD:    netns.None(),
 		calls: make(chan func()),
 		ended: make(chan struct{}),
 	}
@@ -37,8 +37,8 @@ func newNamespace(name string) (*namespace, error) {
 			call()
 		}
 	})
-	if err := n.do(n.enter); err != nil {
-		n.close()
+	if err := n.Do(n.enter); err != nil {
+		n.Close()
 		return nil, fmt.Errorf("making network namespace %s: %w", name, err)
 	}
 	return n, nil
@@ -62,26 +62,26 @@ func mountNetnsRoot() error {
 }
 
 // enter creates the namespaces, and moves the calling thread into them.
-func (n *namespace) enter() (err error) {
+func (n *Namespace) enter() (err error) {
 	if err := unix.Unshare(unix.CLONE_NEWUTS); err != nil {
 		return err
 	}
-	if n.fd, err = netns.NewNamed(n.name); err != nil {
+	if n.FD, err = netns.NewNamed(n.Name); err != nil {
 		return err
 	}
-	if n.links, err = netlink.NewHandle(); err != nil {
+	if n.Links, err = netlink.NewHandle(); err != nil {
 		return fmt.Errorf("opening netlink: %w", err)
 	}
-	return setUp(n, "lo")
+	return SetUp(n, "lo")
 }
 
-// path returns the file that represents the namespace.
-func (n *namespace) path() string { return filepath.Join(netnsRoot, n.name) }
+// Path returns the file that represents the namespace.
+func (n *Namespace) Path() string { return filepath.Join(netnsRoot, n.Name) }
 
-// change changes an interface of the namespace. The parameter what describes the change in error messages, for
+// Change changes an interface of the namespace. The parameter what describes the change in error messages, for
 // example "setting up".
-func (n *namespace) change(what, name string, do func(netlink.Link) error) error {
-	link, err := n.links.LinkByName(name)
+func (n *Namespace) Change(what, name string, do func(netlink.Link) error) error {
+	link, err := n.Links.LinkByName(name)
 	if err == nil {
 		err = do(link)
 	}
@@ -91,41 +91,41 @@ func (n *namespace) change(what, name string, do func(netlink.Link) error) error
 	return nil
 }
 
-// do runs fn on the namespace's thread. Sockets opened and processes started by
+// Do runs fn on the namespace's thread. Sockets opened and processes started by
 // fn belong to the namespace.
-func (n *namespace) do(fn func() error) error {
+func (n *Namespace) Do(fn func() error) error {
 	done := make(chan error)
 	n.calls <- func() { done <- fn() }
 	return <-done
 }
 
-// sysctlSetting is a value for a kernel parameter.
-type sysctlSetting struct {
-	path  string // below /proc/sys
-	value string
+// SysctlSetting is a value for a kernel parameter.
+type SysctlSetting struct {
+	Path  string // below /proc/sys
+	Value string
 }
 
-// sysctl sets kernel parameters.
-func (n *namespace) sysctl(settings ...sysctlSetting) error {
-	return n.do(func() error {
+// Sysctl sets kernel parameters.
+func (n *Namespace) Sysctl(settings ...SysctlSetting) error {
+	return n.Do(func() error {
 		for _, s := range settings {
-			file := filepath.Join("/proc/sys", s.path)
-			if err := os.WriteFile(file, []byte(s.value), 0); err != nil {
-				return fmt.Errorf("setting %s to %s in %s: %w", s.path, s.value, n.name, err)
+			file := filepath.Join("/proc/sys", s.Path)
+			if err := os.WriteFile(file, []byte(s.Value), 0); err != nil {
+				return fmt.Errorf("setting %s to %s in %s: %w", s.Path, s.Value, n.Name, err)
 			}
 		}
 		return nil
 	})
 }
 
-// close ends the thread. The lease removes the mount of the namespace.
-func (n *namespace) close() {
+// Close ends the thread. The lease removes the mount of the namespace.
+func (n *Namespace) Close() {
 	close(n.calls)
 	<-n.ended
-	if n.links != nil {
-		n.links.Close()
+	if n.Links != nil {
+		n.Links.Close()
 	}
-	if n.fd.IsOpen() {
-		_ = n.fd.Close()
+	if n.FD.IsOpen() {
+		_ = n.FD.Close()
 	}
 }

@@ -15,23 +15,25 @@ import (
 // A remaining thread would keep the namespace in the kernel, with its IPVS table.
 func TestNoThreadStaysInAClosedNamespace(t *testing.T) {
 	testenv.Root(t)
-	var all []*namespace
+	var all []*Namespace
 	for i := range 30 { // more than the runtime has idle threads
-		n, err := newNamespace(fmt.Sprintf("haldir-test-%d-%d", os.Getpid(), i))
+		n, err := NewNamespace(fmt.Sprintf("haldir-test-%d-%d", os.Getpid(), i))
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = netns.DeleteNamed(n.name) })
+		t.Cleanup(func() { _ = netns.DeleteNamed(n.Name) })
 		all = append(all, n)
 	}
 	for _, n := range all {
-		n.close()
+		n.Close()
 	}
 	ours, err := os.Readlink("/proc/thread-self/ns/net")
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = Await(timeoutContext(t, patience), "the threads to end", func(context.Context) error {
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
+	defer cancel()
+	err = Await(ctx, "the threads to end", func(context.Context) error {
 		links, err := filepath.Glob("/proc/self/task/*/ns/net")
 		if err != nil {
 			return err

@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -31,8 +30,8 @@ type Node struct {
 	Program string
 
 	cluster   *Cluster
-	ns        *namespace
-	director  *program           // the latest "haldir run", which may have ended; nil before the first start
+	NS        *Namespace
+	Director  *Program           // the latest "haldir run", which may have ended; nil before the first start
 	responder *traffic.Responder // nil if it does not run
 }
 
@@ -42,16 +41,13 @@ func (n *Node) RunDir() string { return filepath.Join(n.cluster.Dir(), n.Name) }
 // StateDir is the node's --state-dir.
 func (n *Node) StateDir() string { return filepath.Join(n.RunDir(), "state") }
 
-// Namespace is the name of the node's network namespace, for ip-netns(8).
-func (n *Node) Namespace() string { return n.ns.name }
-
 func (n *Node) program() string { return cmp.Or(n.Program, n.cluster.options.Haldir) }
 
 // LogPath returns the log of a program on the node, such as "haldir".
 func (n *Node) LogPath(name string) string { return filepath.Join(n.RunDir(), name+".log") }
 
 // Do runs fn on a thread in the node's namespace. Sockets that fn opens belong to the node.
-func (n *Node) Do(fn func() error) error { return n.ns.do(fn) }
+func (n *Node) Do(fn func() error) error { return n.NS.Do(fn) }
 
 // Rename changes the host name of the node. haldir finds its own part of the config by that name.
 func (n *Node) Rename(name string) error {
@@ -59,27 +55,18 @@ func (n *Node) Rename(name string) error {
 	return os.NewSyscallError("sethostname", err)
 }
 
-// Has reports whether the node's kernel has an address, on any interface.
-func (n *Node) Has(address netip.Addr) (bool, error) { return n.HasOn("", address) }
-
-// HasOn is like Has, but checks only the named interface. An empty name means all interfaces.
-func (n *Node) HasOn(name string, address netip.Addr) (bool, error) {
-	present, err := n.addresses(name)
-	return slices.Contains(present, address), err
-}
-
-// addresses returns the addresses on an interface, or on all if name is empty. The list is complete even if the network
+// Addresses returns the addresses on an interface, or on all if name is empty. The list is complete even if the network
 // changes while it is read.
-func (n *Node) addresses(name string) ([]netip.Addr, error) {
+func (n *Node) Addresses(name string) ([]netip.Addr, error) {
 	var link netlink.Link
 	if name != "" {
 		var err error
-		if link, err = n.ns.links.LinkByName(name); err != nil {
+		if link, err = n.NS.Links.LinkByName(name); err != nil {
 			return nil, fmt.Errorf("finding %s of %s: %w", name, n.Name, err)
 		}
 	}
 	present, err := nldump.Whole(context.Background(), func() ([]netlink.Addr, error) {
-		return n.ns.links.AddrList(link, netlink.FAMILY_ALL)
+		return n.NS.Links.AddrList(link, netlink.FAMILY_ALL)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("listing addresses of %s: %w", n.Name, err)
@@ -90,24 +77,14 @@ func (n *Node) addresses(name string) ([]netip.Addr, error) {
 	}), nil
 }
 
-// Carrier reports whether the node's interface has carrier.
-func (n *Node) Carrier() (bool, error) {
-	link, err := n.ns.links.LinkByName(Interface)
-	if err != nil {
-		return false, fmt.Errorf("finding %s of %s: %w", Interface, n.Name, err)
-	}
-	running := link.Attrs().RawFlags&unix.IFF_RUNNING != 0
-	return running, nil
-}
-
 func (n *Node) close() error {
 	var err error
-	if n.director.running() {
+	if n.Director.Running() {
 		err = n.KillAll()
 	}
 	if n.responder != nil {
 		n.responder.Close()
 	}
-	n.ns.close()
+	n.NS.Close()
 	return err
 }

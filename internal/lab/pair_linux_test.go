@@ -54,7 +54,7 @@ func startPair(t *testing.T, c *Cluster) *pair {
 		p.awaitState(n, "backup")
 	}
 	if spec.Lab.Forward != ForwardNone {
-		p.must(p.d1.AwaitPool(ctx, spec.poolSize()))
+		p.must(p.d1.AwaitPool(ctx, spec.PoolSize()))
 	}
 	var err error
 	p.client, err = c.StartClient(ctx, nil)
@@ -72,7 +72,7 @@ func (p *pair) watchARP() {
 		return
 	}
 	var err error
-	p.arp, err = p.WatchARP(p.Spec.VIP(), 20*time.Millisecond)
+	p.arp, err = watchARP(p.Cluster, p.Spec.VIP(), 20*time.Millisecond)
 	p.must(err)
 }
 
@@ -105,7 +105,7 @@ func (p *pair) mustDo(n *Node, fn func() error) {
 }
 
 // runCommand is like Haldir, but adds the node's --run-dir to the arguments.
-func (n *Node) runCommand(ctx context.Context, args ...string) (string, error) {
+func runCommand(ctx context.Context, n *Node, args ...string) (string, error) {
 	args = append(args, "--run-dir", n.RunDir())
 	return n.Haldir(ctx, args...)
 }
@@ -187,7 +187,7 @@ func (p *pair) awaitSteady() {
 
 // udpStreams returns the UDP streams of the client, one for each IP family.
 func (p *pair) udpStreams() []string {
-	return slicesx.Filter(p.Spec.streams(), func(name string) bool {
+	return slicesx.Filter(p.Spec.Streams(), func(name string) bool {
 		return strings.HasPrefix(name, "udp")
 	})
 }
@@ -219,7 +219,7 @@ func (p *pair) awaitHolders(want ...*Node) {
 	p.await("the addresses on the right nodes", func(context.Context) error {
 		for _, n := range p.Nodes(KindDirector) {
 			for _, vip := range p.Spec.VIPs() {
-				has, err := n.HasOn(device, vip)
+				has, err := holdsAddressOn(n, device, vip)
 				if err != nil {
 					return err
 				}

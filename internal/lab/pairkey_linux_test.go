@@ -52,11 +52,11 @@ func TestOneKeyForThePair(t *testing.T) {
 	k.writeKeys(old, d1, d2)
 	k.awaitSharing()
 
-	if spec.balances() {
+	if spec.Balances() {
 		k.awaitServedBy("rs1", "rs2")
 		k.beginPhase("rs1 is drained")
 		for _, service := range spec.Services {
-			rs1 := host(ipv4.segment, hostReal).String()
+			rs1 := Host(IPv4.Segment, HostReal).String()
 			k.haldir(d1, "also on d2", "drain", service.Name, rs1, "--no-wait", "--reason", "disk")
 		}
 		k.awaitServedBy("rs2")
@@ -65,8 +65,8 @@ func TestOneKeyForThePair(t *testing.T) {
 	k.failover(d1, d2)
 
 	k.beginPhase("both reload")
-	oldPriority := fmt.Sprint("d2 = ", priority(1))
-	newPriority := fmt.Sprint("d2 = ", priority(1)-1)
+	oldPriority := fmt.Sprint("d2 = ", Priority(1))
+	newPriority := fmt.Sprint("d2 = ", Priority(1)-1)
 	first := strings.Replace(k.readConfig(d1), oldPriority, newPriority, 1)
 	k.writeConfig(d1, first)
 	k.expectNoRoleChange(func() {
@@ -150,7 +150,7 @@ func TestOneKeyForThePair(t *testing.T) {
 	}
 	reports := k.stopClient()
 	for i, phase := range k.phases {
-		for _, stream := range spec.streams() {
+		for _, stream := range spec.Streams() {
 			r := k.report(reports, stream, phase)
 			most, outageExpected := outages[i]
 			if !outageExpected {
@@ -218,7 +218,7 @@ func (k *keyed) writeConfig(n *Node, text string) {
 // haldir runs a command on a node. want is a part of its output.
 func (k *keyed) haldir(n *Node, want string, args ...string) {
 	k.t.Helper()
-	out, err := n.runCommand(timeoutContext(k.t, patience), args...)
+	out, err := runCommand(timeoutContext(k.t, patience), n, args...)
 	if err != nil || !strings.Contains(out, want) {
 		k.t.Fatalf("haldir %v on %s: %v: %s; want %q", args, n.Name, err, out, want)
 	}
@@ -282,7 +282,7 @@ func (k *keyed) awaitSharing() {
 
 // serverBehind returns the node that answers the client while n is master and rs1 is drained.
 func (k *keyed) serverBehind(n *Node) string {
-	if k.Spec.balances() {
+	if k.Spec.Balances() {
 		return "rs2"
 	}
 	return n.Name

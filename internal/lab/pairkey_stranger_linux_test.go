@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -27,7 +28,7 @@ import (
 // stranger is another machine on the link of the directors. It knows everything but their key.
 type stranger struct {
 	*keyed
-	ns   *namespace
+	ns   *Namespace
 	own  netip.Addr
 	conn *packet.Conn
 
@@ -39,17 +40,17 @@ type stranger struct {
 func (k *keyed) connectStranger() *stranger {
 	k.t.Helper()
 	const number = 66
-	s := &stranger{keyed: k, own: host(ipv4.segment, number)}
+	s := &stranger{keyed: k, own: Host(IPv4.Segment, number)}
 	var err error
-	s.ns, err = newNamespace(k.lease.namespace("stranger"))
+	s.ns, err = NewNamespace(filepath.Base(namespacePath(k.Cluster, "stranger")))
 	k.must(err)
-	k.t.Cleanup(s.ns.close)
-	switchNS := k.Node(Switch).ns
-	k.must(connect(s.ns, switchNS, "stranger", mac(number)))
-	k.must(enslave(switchNS, "stranger"))
-	address := hostPrefix(ipv4.segment, number)
-	k.must(addAddress(s.ns, Interface, address))
-	err = s.ns.do(func() error {
+	k.t.Cleanup(s.ns.Close)
+	switchNS := k.Node(Switch).NS
+	k.must(Connect(s.ns, switchNS, "stranger", MAC(number)))
+	k.must(Enslave(switchNS, "stranger"))
+	address := HostPrefix(IPv4.Segment, number)
+	k.must(AddAddress(s.ns, Interface, address))
+	err = s.ns.Do(func() error {
 		ifi, err := net.InterfaceByName(Interface)
 		if err != nil {
 			return err
@@ -125,7 +126,7 @@ func (s *stranger) disturb() {
 		for _, from := range senders {
 			for _, priority := range []uint8{0, 254} {
 				advert := vrrp.Packet{
-					VRID:      routerID,
+					VRID:      RouterID,
 					Priority:  priority,
 					Interval:  s.Spec.Lab.Interval,
 					Addresses: s.Spec.VIPs(),
@@ -169,7 +170,7 @@ func (s *stranger) disturb() {
 // forgeMessages sends messages between directors.
 func (s *stranger) forgeMessages(from netip.Addr) {
 	s.t.Helper()
-	rs2 := host(ipv4.segment, hostReal+1)
+	rs2 := Host(IPv4.Segment, HostReal+1)
 	for _, n := range []*Node{s.d1, s.d2} {
 		datagrams, err := peermsg.Encode(peermsg.Message{
 			Node:         n.Name,
@@ -178,7 +179,7 @@ func (s *stranger) forgeMessages(from netip.Addr) {
 			ConfigDigest: "another",
 			Maintenance:  true,
 			Reason:       "made up",
-			Routers:      []peermsg.Router{{Name: routerName, State: "master", Priority: 254}},
+			Routers:      []peermsg.Router{{Name: RouterName, State: "master", Priority: 254}},
 			Overrides:    []peermsg.Override{{Service: "udp", Real: rs2.String(), What: "disable"}},
 		})
 		s.must(err)
@@ -197,7 +198,7 @@ func (s *stranger) forgeMessages(from netip.Addr) {
 // dial connects to the port at which a director answers the other one.
 func (s *stranger) dial(ctx context.Context, n *Node) (conn net.Conn, err error) {
 	director := netip.AddrPortFrom(n.Address, peermsg.Port)
-	err = s.ns.do(func() error {
+	err = s.ns.Do(func() error {
 		var dialer net.Dialer
 		conn, err = dialer.DialContext(ctx, "tcp4", director.String())
 		return err
@@ -212,7 +213,7 @@ func (s *stranger) forgeRequests() {
 	guessed, err := peermsg.TLS([]secret.Key{key})
 	s.must(err)
 	guessed.VerifyConnection = nil
-	rs2 := host(ipv4.segment, hostReal+1)
+	rs2 := Host(IPv4.Segment, HostReal+1)
 	for _, n := range []*Node{s.d1, s.d2} {
 		tests := map[string]func(net.Conn) net.Conn{
 			"without TLS":      func(c net.Conn) net.Conn { return c },

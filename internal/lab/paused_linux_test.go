@@ -58,7 +58,7 @@ type interruption struct{ begin, end func(*Node) error }
 
 var interruptions = []interruption{
 	{begin: (*Node).Silence, end: (*Node).Restore},
-	{begin: (*Node).beginFreeze, end: (*Node).endFreeze},
+	{begin: (*Node).BeginFreeze, end: (*Node).EndFreeze},
 	{begin: (*Node).Cut, end: (*Node).Restore},
 }
 

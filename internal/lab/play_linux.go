@@ -70,16 +70,16 @@ func Play(ctx context.Context, o PlayOptions) (err error) {
 	for i, step := range o.Spec.Steps {
 		phase := fmt.Sprintf("%d %s", i+1, step)
 		phases = append(phases, phase)
-		say("Step %d: %s, then watch for %v.", i+1, step, step.span())
+		say("Step %d: %s, then watch for %v.", i+1, step, step.Span())
 		if err := client.Mark(ctx, phase); err != nil {
 			return err
 		}
 		outage, lost := o.Spec.allowed(step)
 		recorder.step(step.String(), step, outage, outage, lost) // the outage includes a margin, so it is also the budget
-		if err := cluster.do(ctx, step); err != nil {
+		if err := cluster.Perform(ctx, step); err != nil {
 			return fmt.Errorf("step %s: %w", phase, err)
 		}
-		if err := syncx.Sleep(ctx, step.span()); err != nil {
+		if err := syncx.Sleep(ctx, step.Span()); err != nil {
 			return err
 		}
 	}
@@ -113,14 +113,14 @@ func (c *Cluster) startWithClient(ctx context.Context, watch func(traffic.Tick))
 		return nil, err
 	}
 	master := c.Nodes(KindDirector)[0]
-	if err := master.awaitServing(ctx); err != nil {
+	if err := master.AwaitServing(ctx); err != nil {
 		return nil, err
 	}
 	client, err := c.StartClient(ctx, watch)
 	if err != nil {
 		return nil, err
 	}
-	for _, stream := range c.Spec.streams() {
+	for _, stream := range c.Spec.Streams() {
 		allAnswered := func(t traffic.Tick) bool {
 			return t.Sent > 0 && t.Good() == t.Sent
 		}
@@ -131,8 +131,8 @@ func (c *Cluster) startWithClient(ctx context.Context, watch func(traffic.Tick))
 	return client, nil
 }
 
-// do runs a step.
-func (c *Cluster) do(ctx context.Context, s Step) error {
+// Perform runs a step.
+func (c *Cluster) Perform(ctx context.Context, s Step) error {
 	switch s.Do {
 	case "wait":
 		return nil

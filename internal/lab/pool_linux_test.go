@@ -30,9 +30,9 @@ func heldSpec() Spec {
 	spec := forwardingSpec(ForwardDR)
 	spec.Lab.Directors = 1
 	spec.Lab.RealServers = 3
-	rs1 := host(ipv4.segment, hostReal)
-	rs2 := host(ipv4.segment, hostReal+1)
-	sorry := host(ipv4.segment, hostReal+2)
+	rs1 := Host(IPv4.Segment, HostReal)
+	rs2 := Host(IPv4.Segment, HostReal+1)
+	sorry := Host(IPv4.Segment, HostReal+2)
 	placeholders := strings.NewReplacer(
 		"HELD", fmt.Sprintf("%s:%d", spec.VIP(), heldPort),
 		"MARKED", fmt.Sprintf("%s:%d-%d", spec.VIP(), markedPorts[0], markedPorts[1]),
@@ -72,8 +72,8 @@ address = "RS2"
 }
 
 // startGreeter starts a server on a node. It sends its name to each client, and then echoes what it receives.
-func (n *Node) startGreeter(port int) (listener net.Listener, err error) {
-	err = n.ns.do(func() (err error) {
+func startGreeter(n *Node, port int) (listener net.Listener, err error) {
+	err = n.NS.Do(func() (err error) {
 		listener, err = net.Listen("tcp4", fmt.Sprintf(":%d", port))
 		return err
 	})
@@ -97,10 +97,10 @@ func (n *Node) startGreeter(port int) (listener net.Listener, err error) {
 	return listener, nil
 }
 
-// call connects to a service, and returns the connection and the name of the server.
-func (c *Cluster) call(port int) (conn net.Conn, by string, err error) {
+// callService connects to a service, and returns the connection and the name of the server.
+func callService(c *Cluster, port int) (conn net.Conn, by string, err error) {
 	service := netip.AddrPortFrom(c.Spec.VIP(), uint16(port))
-	err = c.Node(Client).ns.do(func() error {
+	err = c.Node(Client).NS.Do(func() error {
 		conn, err = net.DialTimeout("tcp4", service.String(), 3*time.Second)
 		return err
 	})
@@ -129,9 +129,9 @@ func isServer(name string) func(string) bool {
 }
 
 // callUntil connects until want returns true for the server that answers.
-func (c *Cluster) callUntil(ctx context.Context, what string, want func(string) bool) error {
+func callUntil(ctx context.Context, c *Cluster, what string, want func(string) bool) error {
 	return Await(ctx, what, func(context.Context) error {
-		conn, by, err := c.call(heldPort)
+		conn, by, err := callService(c, heldPort)
 		if err != nil {
 			return err
 		}
@@ -160,7 +160,7 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	greeters := make(map[string]net.Listener) // of the held service
 	for _, n := range c.Nodes(KindReal) {
 		for _, port := range []int{markedPorts[0], markedPorts[1], heldPort} {
-			listener, err := n.startGreeter(port)
+			listener, err := startGreeter(n, port)
 			must(err)
 			defer func() { _ = listener.Close() }()
 			greeters[n.Name] = listener
@@ -174,7 +174,7 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	order := func(words ...string) api.Server {
 		t.Helper()
 		words = append(words, "--json")
-		out, err := d1.runCommand(ctx, words...)
+		out, err := runCommand(ctx, d1, words...)
 		must(err)
 		var server api.Server
 		must(json.Unmarshal([]byte(out), &server))
@@ -182,15 +182,15 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	}
 
 	// Persistence keeps the client on one server.
-	must(c.callUntil(ctx, "an answer", anyServer))
-	first, a, err := c.call(heldPort)
+	must(callUntil(ctx, c, "an answer", anyServer))
+	first, a, err := callService(c, heldPort)
 	must(err)
 	defer func() { _ = first.Close() }()
 	if a != "rs1" && a != "rs2" {
 		t.Fatalf("%s answered, want a server of the service", a)
 	}
 	for range 5 {
-		conn, by, err := c.call(heldPort)
+		conn, by, err := callService(c, heldPort)
 		must(err)
 		must(hangUp(conn))
 		if by != a {
@@ -216,7 +216,7 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 		t.Fatalf("after the order: %+v, want weight 0 and an active connection", server)
 	}
 	for range 5 {
-		conn, by, err := c.call(heldPort)
+		conn, by, err := callService(c, heldPort)
 		must(err)
 		must(hangUp(conn))
 		if by != b {
@@ -231,7 +231,7 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	if err != nil || string(echo) != "still here" {
 		t.Fatalf("the connection to the drained server answers %q, %v", echo, err)
 	}
-	table, err := d1.runCommand(ctx, "connections", "--service", "held", "--real", address, "--json")
+	table, err := runCommand(ctx, d1, "connections", "--service", "held", "--real", address, "--json")
 	must(err)
 	otherAddress := c.Node(b).Address.String()
 	if !strings.Contains(table, `"state":"ESTABLISHED"`) || strings.Contains(table, otherAddress) {
@@ -264,11 +264,11 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	})
 
 	// All ports with one firewall mark are one service, so persistence applies across them.
-	_, marked, err := c.call(markedPorts[0])
+	_, marked, err := callService(c, markedPorts[0])
 	must(err)
 	for i := range 6 {
 		port := markedPorts[i%len(markedPorts)]
-		conn, by, err := c.call(port)
+		conn, by, err := callService(c, port)
 		must(err)
 		must(hangUp(conn))
 		if by != marked {
@@ -278,7 +278,7 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 
 	// If no real server is left, the sorry server answers, until one returns.
 	must(greeters[b].Close())
-	must(c.callUntil(ctx, "the sorry server", isServer("rs3")))
+	must(callUntil(ctx, c, "the sorry server", isServer("rs3")))
 	status, err := d1.Status(ctx)
 	must(err)
 	i := slices.IndexFunc(status.Services, func(s api.ServiceStatus) bool { return s.Name == "held" })
@@ -289,7 +289,7 @@ func TestPersistenceDrainAndSorryServer(t *testing.T) {
 	if len(server.Overrides) != 0 {
 		t.Errorf("after undrain: %+v", server)
 	}
-	must(c.callUntil(ctx, a+" again", isServer(a)))
+	must(callUntil(ctx, c, a+" again", isServer(a)))
 	out, err := d1.Haldir(ctx, "drain", "held", "192.0.2.99", "--run-dir", d1.RunDir())
 	if err == nil {
 		t.Errorf("an unknown server was drained: %s", out)

@@ -16,10 +16,10 @@ func TestPrivateRealServersAnswerThroughTheirOwnRouter(t *testing.T) {
 	p := newPair(t, spec)
 	p.awaitServedBy("rs1", "rs2")
 	for _, n := range p.Nodes(KindReal) {
-		p.mustFinish(n.VerifyRealServer)
+		p.mustVerifyRealServer(n)
 	}
 	reports := p.stopClient()
-	for _, stream := range p.Spec.streams() {
+	for _, stream := range p.Spec.Streams() {
 		p.expectNoLoss(reports, stream, "test")
 	}
 	for _, stream := range p.udpStreams() {

@@ -21,14 +21,14 @@ func TestProbeOnTheBackupContinuesAfterItsTakeover(t *testing.T) {
 	for _, forward := range forwards {
 		t.Run(forward, func(t *testing.T) {
 			p := newPair(t, forwardingSpec(forward))
-			service, _ := p.Spec.service("tcp")
+			service, _ := p.Spec.Service("tcp")
 			var out bytes.Buffer
 			url := fmt.Sprintf("tcp://%s:%d", p.Spec.VIP(), service.Port)
 			argv := []string{
 				haldirBinary(t), "drill", "probe", url,
 				"--who", "line", "--rate", "20", "--for", "5m", "--json", "--run-dir", p.d2.RunDir(),
 			}
-			probe, err := p.d2.ns.start("the probe", p.d2.LogPath("probe"), argv, &out)
+			probe, err := p.d2.NS.Start("the probe", p.d2.LogPath("probe"), argv, &out)
 			p.must(err)
 			acceptLocal := func() string {
 				return readSysctl(t, p.d2, "net/ipv4/conf/"+Interface+"/accept_local")
@@ -44,8 +44,8 @@ func TestProbeOnTheBackupContinuesAfterItsTakeover(t *testing.T) {
 			p.must(err)
 			taken := time.Now()
 			p.awaitServedBy("rs1", "rs2")
-			p.must(probe.signal(syscall.SIGINT))
-			_ = probe.wait(timeoutContext(t, patience)) // it fails if a request was not answered
+			p.must(probe.Signal(syscall.SIGINT))
+			_ = probe.Wait(timeoutContext(t, patience)) // it fails if a request was not answered
 			var clients report.Clients
 			if err := json.Unmarshal(out.Bytes(), &clients); err != nil {
 				t.Fatalf("%v in %s", err, out.Bytes())

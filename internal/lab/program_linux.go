@@ -12,17 +12,17 @@ import (
 	"syscall"
 )
 
-// program is a program in a namespace. It ends with the lab.
-type program struct {
+// Program is a program in a namespace. It ends with the lab.
+type Program struct {
 	name  string
-	cmd   *exec.Cmd
-	ended chan struct{} // closed after err is set
+	Cmd   *exec.Cmd
+	Ended chan struct{} // closed after err is set
 	err   error
 }
 
-// start starts argv in the namespace. The program's standard error is appended to the file at logPath. If the writer
+// Start starts argv in the namespace. The program's standard error is appended to the file at logPath. If the writer
 // out is nil, standard output goes there too.
-func (n *namespace) start(name, logPath string, argv []string, out io.Writer) (*program, error) {
+func (n *Namespace) Start(name, logPath string, argv []string, out io.Writer) (*Program, error) {
 	file, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return nil, fmt.Errorf("opening the log of %s: %w", name, err)
@@ -37,55 +37,56 @@ func (n *namespace) start(name, logPath string, argv []string, out io.Writer) (*
 	// Use a separate process group, so that Ctrl-C reaches only the lab, which ends its programs
 	// in order.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	p := &program{name: name, cmd: cmd, ended: make(chan struct{})}
-	if err := n.do(cmd.Start); err != nil {
+	p := &Program{name: name, Cmd: cmd, Ended: make(chan struct{})}
+	if err := n.Do(cmd.Start); err != nil {
 		return nil, fmt.Errorf("starting %s: %w", name, err)
 	}
 	go func() {
 		p.err = cmd.Wait()
-		close(p.ended)
+		close(p.Ended)
 	}()
 	return p, nil
 }
 
-func (p *program) running() bool {
+// Running reports whether the program has started and not yet ended. p may be nil.
+func (p *Program) Running() bool {
 	if p == nil {
 		return false
 	}
 	select {
-	case <-p.ended:
+	case <-p.Ended:
 		return false
 	default:
 		return true
 	}
 }
 
-// signal sends sig. It returns no error if the process has ended.
-func (p *program) signal(sig syscall.Signal) error {
-	err := p.cmd.Process.Signal(sig)
+// Signal sends sig. It returns no error if the process has ended.
+func (p *Program) Signal(sig syscall.Signal) error {
+	err := p.Cmd.Process.Signal(sig)
 	if err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("sending %s to %s: %w", sig, p.name, err)
 	}
 	return nil
 }
 
-// wait waits for the end of the process and returns its error.
-func (p *program) wait(ctx context.Context) error {
+// Wait waits for the end of the process and returns its error.
+func (p *Program) Wait(ctx context.Context) error {
 	select {
-	case <-p.ended:
+	case <-p.Ended:
 		return p.err
 	case <-ctx.Done():
 		return fmt.Errorf("waiting for the end of %s: %w", p.name, context.Cause(ctx))
 	}
 }
 
-// run runs argv in ns until it ends. An error includes the program's output.
-func run(ctx context.Context, ns *namespace, argv ...string) (string, error) {
+// Run runs argv in ns until it ends. An error includes the program's output.
+func Run(ctx context.Context, ns *Namespace, argv ...string) (string, error) {
 	var out bytes.Buffer
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Stdout, cmd.Stderr = &out, &out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	err := ns.do(cmd.Start)
+	err := ns.Do(cmd.Start)
 	if err == nil {
 		err = cmd.Wait()
 	}

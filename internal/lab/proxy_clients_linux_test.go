@@ -70,7 +70,7 @@ func (p *proxyPair) startDownload(app *webApp) (finish func()) {
 	p.t.Helper()
 	url := fmt.Sprintf("http://%s/download", p.Spec.VIP())
 	wait := p.inBackground(func(ctx context.Context) error {
-		_, err := run(ctx, p.Node(Client).ns, "curl", "--noproxy", "*", "-fsS", "-o", "/dev/null", url)
+		_, err := Run(ctx, p.Node(Client).NS, "curl", "--noproxy", "*", "-fsS", "-o", "/dev/null", url)
 		return err
 	})
 	var end chan struct{}

@@ -59,7 +59,7 @@ func nginxAdvice(t *testing.T) string {
 // proxyPair is a pair whose nodes run a proxy in front of an application.
 type proxyPair struct {
 	*pair
-	proxies map[*Node]*program
+	proxies map[*Node]*Program
 	apps    map[*Node]*webApp
 }
 
@@ -72,7 +72,7 @@ func newProxyPair(t *testing.T) *proxyPair {
 	c := newCluster(t, spec, Options{Haldir: haldirBinary(t)})
 	p := &proxyPair{
 		pair:    &pair{Cluster: c, t: t, d1: c.Node("d1"), d2: c.Node("d2")},
-		proxies: make(map[*Node]*program),
+		proxies: make(map[*Node]*Program),
 		apps:    make(map[*Node]*webApp),
 	}
 	for _, n := range c.Nodes(KindDirector) {
@@ -92,7 +92,7 @@ func (p *proxyPair) startProxy(n *Node) {
 	config := placeholders.Replace(nginxFile)
 	p.must(os.WriteFile(path, []byte(config), 0o644))
 	argv := []string{testenv.Program(p.t, name, name), "-e", "stderr", "-c", path}
-	proxy, err := n.ns.start(name, n.LogPath(name), argv, nil)
+	proxy, err := n.NS.Start(name, n.LogPath(name), argv, nil)
 	p.must(err)
 	p.proxies[n] = proxy
 	p.t.Cleanup(func() { kill(proxy) })
@@ -104,15 +104,15 @@ func (p *proxyPair) startProxy(n *Node) {
 }
 
 // kill kills a program, and waits for its end.
-func kill(p *program) {
-	_ = p.signal(syscall.SIGKILL)
-	<-p.ended
+func kill(p *Program) {
+	_ = p.Signal(syscall.SIGKILL)
+	<-p.Ended
 }
 
 // command returns a function that runs a command of haldir on a node.
 func (p *proxyPair) command(n *Node, args ...string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		_, err := n.runCommand(ctx, args...)
+		_, err := runCommand(ctx, n, args...)
 		return err
 	}
 }
@@ -194,7 +194,7 @@ func TestHandoversBreakNoConnectionOfAProxy(t *testing.T) {
 	p.awaitHealthy()
 	p.handOver("failover", d1, d2, p.command(d1, "failover"))
 	p.handOver("failback", d2, d1, func(ctx context.Context) error {
-		out, err := d1.runCommand(ctx, "failback")
+		out, err := runCommand(ctx, d1, "failback")
 		if err == nil && !strings.Contains(out, "relays older connections to d2") {
 			return fmt.Errorf("the output does not mention the linger on d2:\n%s", out)
 		}

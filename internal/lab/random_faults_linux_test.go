@@ -48,12 +48,12 @@ func filterAdverts(ctx context.Context, _ *faultyPair, n *Node) error {
 		udp dport 9513 drop
 	}
 }`
-	_, err := run(ctx, n.ns, "nft", rules)
+	_, err := Run(ctx, n.NS, "nft", rules)
 	return err
 }
 
 func stopFiltering(ctx context.Context, _ *faultyPair, n *Node) error {
-	_, err := run(ctx, n.ns, "nft", "delete table inet faults")
+	_, err := Run(ctx, n.NS, "nft", "delete table inet faults")
 	return err
 }
 
@@ -83,23 +83,23 @@ const (
 // restartNetworkManager does what systemd-networkd does at its start: it removes the routes and rules that it does not
 // know, and replaces the addresses of the host. The kernel removes the default route together with them.
 func restartNetworkManager(ctx context.Context, p *faultyPair, n *Node) error {
-	_, _ = run(ctx, n.ns, "ip", "route", "flush", "table", "100", "proto", routeProtocol)
-	_, _ = run(ctx, n.ns, "ip", "rule", "flush", "protocol", routeProtocol)
-	for _, place := range p.Spec.layout() {
-		if place.name != n.Name {
+	_, _ = Run(ctx, n.NS, "ip", "route", "flush", "table", "100", "proto", routeProtocol)
+	_, _ = Run(ctx, n.NS, "ip", "rule", "flush", "protocol", routeProtocol)
+	for _, place := range p.Spec.Layout() {
+		if place.Name != n.Name {
 			continue
 		}
-		for _, f := range p.Spec.families() {
-			own := place.address(f)
-			removeErr := n.ns.change("removing "+own.String()+" from", Interface, func(link netlink.Link) error {
-				return n.ns.links.AddrDel(link, &netlink.Addr{IPNet: ipNet(own)})
+		for _, f := range p.Spec.Families() {
+			own := place.Address(f)
+			removeErr := n.NS.Change("removing "+own.String()+" from", Interface, func(link netlink.Link) error {
+				return n.NS.Links.AddrDel(link, &netlink.Addr{IPNet: IPNet(own)})
 			})
-			addErr := addAddress(n.ns, Interface, own)
+			addErr := AddAddress(n.NS, Interface, own)
 			if err := errors.Join(removeErr, addErr); err != nil {
 				return err
 			}
-			gateway := host(place.network(f), place.gateway)
-			err := addDefaultRoute(n.ns, gateway)
+			gateway := Host(place.Network(f), place.Gateway)
+			err := AddDefaultRoute(n.NS, gateway)
 			if err != nil && !errors.Is(err, unix.EEXIST) {
 				return err
 			}
@@ -111,8 +111,8 @@ func restartNetworkManager(ctx context.Context, p *faultyPair, n *Node) error {
 // startStranger starts a director of another pair, which uses the same router_id for other addresses.
 func startStranger(_ context.Context, p *faultyPair, n *Node) error {
 	var addresses []string
-	for _, f := range p.Spec.families() {
-		otherVIP := hostPrefix(f.segment, hostVIP+100)
+	for _, f := range p.Spec.Families() {
+		otherVIP := HostPrefix(f.Segment, HostVIP+100)
 		addresses = append(addresses, fmt.Sprintf("%q", otherVIP))
 	}
 	dir := filepath.Join(n.RunDir(), "stranger")
@@ -125,16 +125,16 @@ priority = { %s = 255 }
 interval = "100ms"
 addresses = [%s]
 `
-	text := fmt.Sprintf(template, Interface, routerID, n.Name, strings.Join(addresses, ", "))
+	text := fmt.Sprintf(template, Interface, RouterID, n.Name, strings.Join(addresses, ", "))
 	if err := os.WriteFile(conf, []byte(text), 0o644); err != nil {
 		return err
 	}
 	argv := []string{
-		p.options.Haldir, "run", "--uptime", "1h", "-c", conf,
+		haldirBinary(p.t), "run", "--uptime", "1h", "-c", conf,
 		"--run-dir", dir, "--state-dir", filepath.Join(dir, "state"),
 	}
 	var err error
-	p.stranger, err = n.ns.start("the stranger", n.LogPath("stranger"), argv, nil)
+	p.stranger, err = n.NS.Start("the stranger", n.LogPath("stranger"), argv, nil)
 	return err
 }
 
@@ -143,13 +143,13 @@ func stopStranger(ctx context.Context, p *faultyPair, _ *Node) error {
 }
 
 func (p *faultyPair) stopStranger(ctx context.Context) error {
-	if !p.stranger.running() {
+	if !p.stranger.Running() {
 		return nil
 	}
-	if err := p.stranger.signal(syscall.SIGTERM); err != nil {
+	if err := p.stranger.Signal(syscall.SIGTERM); err != nil {
 		return err
 	}
-	return p.stranger.wait(ctx)
+	return p.stranger.Wait(ctx)
 }
 
 // hung finds the role of a process that a supervisor has replaced because it seemed to hang.
@@ -267,7 +267,7 @@ func (p *faultyPair) nextTicks(ctx context.Context) []traffic.Tick {
 func (p *faultyPair) countHolders() int {
 	holders := 0
 	for _, n := range p.Nodes(KindDirector) {
-		has, err := n.Has(p.Spec.VIP())
+		has, err := holdsAddress(n, p.Spec.VIP())
 		if err == nil && has {
 			holders++
 		}

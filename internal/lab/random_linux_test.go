@@ -66,7 +66,7 @@ func TestThePairOutlivesRandomFaults(t *testing.T) {
 				ctx := context.WithoutCancel(t.Context())
 				testenv.Must(t, p.stopStranger(ctx))
 			})
-			w := weather{Rand: random, directors: spec.nodeNames(KindDirector)}
+			w := weather{Rand: random, directors: spec.NodeNames(KindDirector)}
 			for group := range randomGroups {
 				p.playGroup(group, &w)
 			}
@@ -141,7 +141,7 @@ type faultyPair struct {
 	// excused reports for each director whether its verdicts may be wrong: it is off, cut off or has a suspended process.
 	excused sync.Map
 	// stranger is a director of another pair; nil before its first start.
-	stranger *program
+	stranger *Program
 	paused   map[string]bool // processes that a step has suspended, as "d1 speaker"
 }
 
@@ -154,7 +154,7 @@ func (p *faultyPair) do(ctx context.Context, s Step) error {
 		n := p.Node(s.Node)
 		p.must(n.Rename(n.Name)) // under another name it would not be a director
 	}
-	return p.pair.do(ctx, s)
+	return p.pair.Perform(ctx, s)
 }
 
 // strike carries out a step and waits for its duration. Commands of operators run in parallel with the
@@ -165,7 +165,7 @@ func (p *faultyPair) strike(s Step) {
 	ctx := timeoutContext(p.t, patience)
 	do := func() error {
 		err := p.do(ctx, s)
-		p.t.Logf("%s %s, then %v: %v", time.Now().Format(clock), s, s.span(), err)
+		p.t.Logf("%s %s, then %v: %v", time.Now().Format(clock), s, s.Span(), err)
 		return err
 	}
 	if slices.Contains(operated, s.Do) {
@@ -189,10 +189,10 @@ func (p *faultyPair) strike(s Step) {
 	}
 	p.alone.Store(running == 1)
 	if s.Do == "kill" && s.Process == string(supervisor.Supervisor) {
-		<-p.Node(s.Node).Ended()
+		<-p.Node(s.Node).Director.Ended
 		p.restartExited()
 	}
-	p.must(syncx.Sleep(ctx, s.span()))
+	p.must(syncx.Sleep(ctx, s.Span()))
 }
 
 // isProcessGone reports whether err means that an earlier step has killed the process, or that it was stopped
@@ -225,7 +225,7 @@ func (p *faultyPair) mend(steps []Step) {
 		p.strike(s)
 	}
 	p.orders.Wait()
-	for _, name := range p.Spec.nodeNames(KindDirector) {
+	for _, name := range p.Spec.NodeNames(KindDirector) {
 		// A reload under another host name was refused, which is reported until the next one.
 		for _, verb := range []string{"maintenance off", "reload"} {
 			p.await("the "+verb+" of "+name, func(ctx context.Context) error {
@@ -285,11 +285,11 @@ func (p *faultyPair) checkDirector(ctx context.Context, n *Node, serving string)
 	if serves {
 		state = vrrpstate.Master
 	}
-	if err := inState(status, state); err != nil {
+	if err := InState(status, state); err != nil {
 		return fmt.Errorf("%s answers; %s: %w", serving, n.Name, err)
 	}
 	for _, vip := range p.Spec.VIPs() {
-		has, err := n.Has(vip)
+		has, err := holdsAddress(n, vip)
 		if err != nil || has != serves {
 			return fmt.Errorf("%s answers; %s has %s: %v, %w", serving, n.Name, vip, has, err)
 		}
@@ -434,7 +434,7 @@ func (w *weather) possible() []Step {
 		} else {
 			add("filter adverts on")
 		}
-		for _, role := range roles {
+		for _, role := range Roles {
 			verb := "pause"
 			if slices.Contains(h.paused, role) {
 				verb = "resume"
@@ -481,7 +481,7 @@ func (w *weather) mend() []Step {
 	}
 	for _, name := range slices.Sorted(maps.Keys(w.harmed)) {
 		h := w.harmed[name]
-		for _, role := range slices.Backward(everyRole) { // the supervisor last, because it replaces hanging processes
+		for _, role := range slices.Backward(EveryRole) { // the supervisor last, because it replaces hanging processes
 			if slices.Contains(h.paused, string(role)) {
 				steps = append(steps, Step{Do: "resume", Node: name, Process: string(role)})
 			}

@@ -101,7 +101,7 @@ func TestClientsLeaveAnUnnoticedSecondMaster(t *testing.T) {
 	rule.IPProto = unix.IPPROTO_UDP
 	rule.Dport = netlink.NewRulePortRange(peermsg.Port, peermsg.Port)
 	router := p.Node(Router)
-	p.must(router.ns.links.RuleAdd(rule))
+	p.must(router.NS.Links.RuleAdd(rule))
 	p.makeTwoMasters()
 	p.awaitIPv6ServedBy(p.d1)
 	p.mark("a crash after some time")

@@ -7,18 +7,11 @@ import (
 
 // ApplyRealServer runs haldir realserver apply on the node.
 func (n *Node) ApplyRealServer(ctx context.Context) error {
-	return n.realServer(ctx, "apply", "-c", n.cluster.ConfigPath, "--node", n.Name)
+	return n.RealServer(ctx, "apply", "-c", n.cluster.ConfigPath, "--node", n.Name)
 }
 
-// VerifyRealServer runs haldir realserver verify on the node.
-func (n *Node) VerifyRealServer(ctx context.Context) error {
-	return n.realServer(ctx, "verify", "-c", n.cluster.ConfigPath, "--node", n.Name)
-}
-
-// RemoveRealServer undoes ApplyRealServer.
-func (n *Node) RemoveRealServer(ctx context.Context) error { return n.realServer(ctx, "remove") }
-
-func (n *Node) realServer(ctx context.Context, args ...string) error {
+// RealServer runs a subcommand of haldir realserver on the node.
+func (n *Node) RealServer(ctx context.Context, args ...string) error {
 	args = append([]string{"realserver"}, args...)
 	args = append(args, "--run-dir", n.RunDir())
 	if _, err := n.Haldir(ctx, args...); err != nil {
@@ -30,5 +23,5 @@ func (n *Node) realServer(ctx context.Context, args ...string) error {
 // Haldir runs the binary under test on the node, waits for it to end, and returns its output.
 func (n *Node) Haldir(ctx context.Context, args ...string) (string, error) {
 	argv := append([]string{n.program()}, args...)
-	return run(ctx, n.ns, argv...)
+	return Run(ctx, n.NS, argv...)
 }

@@ -39,7 +39,7 @@ func (p *pair) drill(args ...string) (output string) {
 		select {
 		case output = <-done:
 			return output
-		case <-p.d1.Ended():
+		case <-p.d1.Director.Ended:
 			p.must(p.d1.StartDirector())
 		}
 	}
@@ -121,7 +121,7 @@ const (
 func (p *pair) awaitCarrier(ctx context.Context, want bool) {
 	p.t.Helper()
 	mustAwait(ctx, p.t, "the carrier of d1 to change", func(context.Context) error {
-		got, err := p.d1.Carrier()
+		got, err := hasCarrier(p.d1)
 		if err != nil {
 			return err
 		}
@@ -159,7 +159,7 @@ func (p *pair) restoreAsAdvised(ctx context.Context) {
 		}
 		return nil
 	})
-	_, err := p.d1.runCommand(ctx, "drill", "restore")
+	_, err := runCommand(ctx, p.d1, "drill", "restore")
 	p.must(err)
 }
 
@@ -259,7 +259,7 @@ func (p *pair) drillMeasured(fault string, flags ...string) report.Report {
 	ctx := timeoutContext(p.t, patience)
 	probed := make(chan probeResult, 1)
 	go func() { probed <- p.runProbe(ctx) }()
-	service := fmt.Sprintf("%s:%d", p.Spec.VIP(), servicePort)
+	service := fmt.Sprintf("%s:%d", p.Spec.VIP(), ServicePort)
 	drillOutput := p.drill(append([]string{fault, "--ask", service}, flags...)...)
 	probe := <-probed
 	p.t.Log(drillOutput, probe.output, probe.err)

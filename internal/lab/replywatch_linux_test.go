@@ -69,8 +69,8 @@ func (f format) filter(source netip.Addr) []bpf.Instruction {
 	return append(program, accept)
 }
 
-// WatchReplies starts to count the packets from source.
-func (c *Cluster) WatchReplies(source netip.Addr) (*ReplyWatch, error) {
+// watchReplies starts to count the packets from source.
+func watchReplies(c *Cluster, source netip.Addr) (*ReplyWatch, error) {
 	f := format4
 	if source.Is6() {
 		f = format6
@@ -118,7 +118,7 @@ func (w *ReplyWatch) count(c *Cluster, f format) error {
 			continue
 		}
 		mac := net.HardwareAddr(frame[offsetSourceMAC : offsetSourceMAC+6])
-		origin := Origin{Node: c.nodeOf(mac), TTL: frame[f.ttl]}
+		origin := Origin{Node: nodeOf(c, mac), TTL: frame[f.ttl]}
 		if origin.Node == "" {
 			origin.Node = mac.String()
 		}

@@ -38,19 +38,19 @@ func (c *Cluster) record(wanted bool) (*recorder, error) {
 		return r, nil
 	}
 	segment := wire.Segment{
-		Interface: bridgeName,
+		Interface: BridgeName,
 		Nodes:     make(map[netip.Addr]string),
 		Addresses: make(map[netip.Addr]bool),
 		Routers: map[wire.Router]string{
-			{VRID: routerID}:             routerName,
-			{VRID: routerID, IPv6: true}: routerName + "/ipv6",
+			{VRID: RouterID}:             RouterName,
+			{VRID: RouterID, IPv6: true}: RouterName + "/ipv6",
 		},
 	}
 	for _, vip := range c.Spec.VIPs() {
 		segment.Addresses[vip] = true
 	}
 	for _, n := range c.Nodes(KindDirector) {
-		own, err := n.addresses("") // IPv6 adverts come from the link-local address
+		own, err := n.Addresses("") // IPv6 adverts come from the link-local address
 		if err != nil {
 			return nil, err
 		}
@@ -140,7 +140,7 @@ const recoveryTimeout = 10 * time.Second
 // the report also says whether the pair has recovered.
 func (r *recorder) finish(ctx context.Context, reports []traffic.Report) (report.Report, error) {
 	for _, s := range unrepaired(r.steps) {
-		if err := r.cluster.do(ctx, s); err != nil {
+		if err := r.cluster.Perform(ctx, s); err != nil {
 			return r.report, fmt.Errorf("%s at the end: %w", s, err)
 		}
 	}
@@ -217,7 +217,7 @@ func (s Spec) allowed(step Step) (outage time.Duration, lost uint64) {
 	requestInterval := time.Second / time.Duration(slowest)
 	withMargin := func(d time.Duration) time.Duration { return d * 11 / 10 }
 
-	isDirector := slices.Contains(s.nodeNames(KindDirector), step.Node)
+	isDirector := slices.Contains(s.NodeNames(KindDirector), step.Node)
 	directorLost := isDirector && slices.Contains([]string{"crash", "cut", "silence", "pause"}, step.Do)
 	serverLost := !isDirector && slices.Contains([]string{"crash", "cut", "silence", "close"}, step.Do)
 	switch {
@@ -228,7 +228,7 @@ func (s Spec) allowed(step Step) (outage time.Duration, lost uint64) {
 		// The other real servers still answer, so only a few consecutive requests can fail.
 		untilRemoval := withMargin(s.RemovalFloor())
 		sent := s.requests(untilRemoval) + 1
-		servers := max(s.poolSize(), 1)
+		servers := max(s.PoolSize(), 1)
 		lost = sent / uint64(servers)
 		return 5 * requestInterval, lost
 	}
@@ -248,7 +248,7 @@ func (r Requests) lowestRate() int {
 
 // requests returns the number of requests that the client sends during d.
 func (s Spec) requests(d time.Duration) uint64 {
-	perSecond := (s.Client.UDP + s.Client.TCP) * len(s.families())
+	perSecond := (s.Client.UDP + s.Client.TCP) * len(s.Families())
 	total := float64(perSecond) * d.Seconds()
 	return uint64(total)
 }

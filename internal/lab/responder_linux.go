@@ -15,7 +15,7 @@ func (n *Node) StartResponder(context.Context) (err error) {
 	answering, streaming := n.cluster.Spec.realPorts()
 	n.responder, err = traffic.Serve(traffic.ServerConfig{
 		Name:      n.Name,
-		Namespace: n.ns.path(),
+		Namespace: n.NS.Path(),
 		Ports:     answering,
 		Streams:   streaming,
 		IPv6:      n.cluster.Spec.Lab.IPv6,

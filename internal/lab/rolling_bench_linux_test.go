@@ -30,20 +30,20 @@ const (
 func BenchmarkRollingRestart(b *testing.B) {
 	testenv.IPVS(b)
 	b.Run("haldir", func(b *testing.B) {
-		rollingRestart(b, func(n *Node) (*program, error) {
+		rollingRestart(b, func(n *Node) (*Program, error) {
 			err := n.StartDirector()
-			return n.director, err
+			return n.Director, err
 		})
 	})
 	b.Run("keepalived", func(b *testing.B) {
 		keepalived := testenv.Program(b, "keepalived", "keepalived")
-		rollingRestart(b, func(n *Node) (*program, error) { return startKeepalived(n, keepalived) })
+		rollingRestart(b, func(n *Node) (*Program, error) { return startKeepalived(n, keepalived) })
 	})
 }
 
 // startKeepalived runs keepalived with both sync daemons. A node that returns waits until it has learned the connections
 // that are in use.
-func startKeepalived(n *Node, keepalived string) (*program, error) {
+func startKeepalived(n *Node, keepalived string) (*Program, error) {
 	const text = `global_defs {
   vrrp_version 3
   lvs_sync_daemon eth0 id 51
@@ -67,7 +67,7 @@ virtual_server 192.0.2.100 %d {
   }
 }
 `
-	priorities := map[string]int{"d1": priority(0), "d2": priority(1)}
+	priorities := map[string]int{"d1": Priority(0), "d2": Priority(1)}
 	conf := filepath.Join(n.RunDir(), "keepalived.conf")
 	if err := os.WriteFile(conf, fmt.Appendf(nil, text, priorities[n.Name], keptPort), 0o644); err != nil {
 		return nil, err
@@ -76,18 +76,18 @@ virtual_server 192.0.2.100 %d {
 		keepalived, "--dont-fork", "--log-console", "--no-syslog", "--use-file", conf,
 		"--pid", conf + ".pid", "--vrrp_pid", conf + ".vrrp", "--checkers_pid", conf + ".check",
 	}
-	return n.ns.start("keepalived on "+n.Name, n.LogPath("keepalived"), argv, nil)
+	return n.NS.Start("keepalived on "+n.Name, n.LogPath("keepalived"), argv, nil)
 }
 
-func rollingRestart(b *testing.B, start func(*Node) (*program, error)) {
+func rollingRestart(b *testing.B, start func(*Node) (*Program, error)) {
 	ctx, cancel := context.WithTimeout(b.Context(), 10*time.Minute)
 	defer cancel()
 	c := newRollingCluster(ctx, b)
 	d1, d2 := c.Node("d1"), c.Node("d2")
-	running := make(map[*Node]*program)
+	running := make(map[*Node]*Program)
 	awaitMaster := func(master *Node) {
 		testenv.Must(b, Await(ctx, master.Name+" to have the address", func(context.Context) error {
-			has, err := master.Has(c.Spec.VIP())
+			has, err := holdsAddress(master, c.Spec.VIP())
 			if err == nil && !has {
 				return errors.New("it has not")
 			}
@@ -102,8 +102,8 @@ func rollingRestart(b *testing.B, start func(*Node) (*program, error)) {
 		awaitMaster(d1)
 	}
 	down := func(n, master *Node) {
-		testenv.Must(b, running[n].signal(syscall.SIGTERM))
-		testenv.Must(b, running[n].wait(ctx))
+		testenv.Must(b, running[n].Signal(syscall.SIGTERM))
+		testenv.Must(b, running[n].Wait(ctx))
 		awaitMaster(master)
 	}
 	up(d1)
@@ -123,8 +123,8 @@ func rollingRestart(b *testing.B, start func(*Node) (*program, error)) {
 	end()
 	clients.running.Wait()
 	down(d2, d1)
-	testenv.Must(b, running[d1].signal(syscall.SIGTERM))
-	testenv.Must(b, running[d1].wait(ctx))
+	testenv.Must(b, running[d1].Signal(syscall.SIGTERM))
+	testenv.Must(b, running[d1].Wait(ctx))
 
 	b.ReportMetric(0, "ns/op")
 	for name, t := range map[string]*tally{"idle": &clients.idle, "busy": &clients.busy, "short": &clients.short} {

@@ -47,7 +47,7 @@ real = [{ address = "192.0.2.11" }, { address = "2001:db8:0:1::11" }]
 	p.awaitHolders(p.d1)
 
 	p.mustRun(p.d1, "nft", "flush ruleset")
-	p.must(p.d1.ns.sysctl(sysctlSetting{netif.IPVSConntrack, "0"}))
+	p.must(p.d1.NS.Sysctl(SysctlSetting{Path: netif.IPVSConntrack, Value: "0"}))
 	p.awaitSourceNAT(p.d1, true)
 
 	talks := p.openTalks(15)
@@ -86,7 +86,7 @@ real = [{ address = "192.0.2.11" }, { address = "2001:db8:0:1::11" }]
 // mustRun runs a program on a node and returns its output.
 func (p *pair) mustRun(n *Node, args ...string) string {
 	p.t.Helper()
-	out, err := run(timeoutContext(p.t, patience), n.ns, args...)
+	out, err := Run(timeoutContext(p.t, patience), n.NS, args...)
 	p.must(err)
 	return out
 }
@@ -177,7 +177,7 @@ func (p *pair) converse(when string, talks []talk, size int) {
 func (p *pair) checkNearbyClients() {
 	p.t.Helper()
 	for _, vip := range p.Spec.VIPs() {
-		service := netip.AddrPortFrom(vip, servicePort)
+		service := netip.AddrPortFrom(vip, ServicePort)
 		clients := []string{Router, "rs1", "rs1", "d1", "d2"} // one connection of rs1 may be balanced to itself
 		for _, name := range clients {
 			if _, err := p.request(p.Node(name), netip.AddrPort{}, service); err != nil {

@@ -52,7 +52,7 @@ func timing(kind int, d time.Duration) *nl.RtAttr {
 
 // setBridge sets bridge parameters that package netlink does not support.
 func setBridge(parameters ...*nl.RtAttr) error {
-	link, err := netlink.LinkByName(bridgeName)
+	link, err := netlink.LinkByName(BridgeName)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (p *pair) checkAdvertsUnheard(context.Context) error {
 // forgetVIPs makes the router resolve the virtual addresses again, without losing a packet.
 func (p *pair) forgetVIPs() {
 	p.t.Helper()
-	links := p.Node(Router).ns.links
+	links := p.Node(Router).NS.Links
 	link, err := links.LinkByName(Interface)
 	p.must(err)
 	for _, vip := range p.Spec.VIPs() {
@@ -165,7 +165,7 @@ func TestVirtualMACBehindASwitchThatSnoops(t *testing.T) {
 	}
 	p.must(p.checkAdvertsUnheard(t.Context()))
 	reports := p.stopClient()
-	for _, stream := range spec.streams() {
+	for _, stream := range spec.Streams() {
 		p.expectNoLoss(reports, stream, "test")
 	}
 }

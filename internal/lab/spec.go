@@ -29,15 +29,15 @@ type Spec struct {
 	Steps []Step `toml:"step"`
 }
 
-// balances reports whether the lab does load balancing, and so has services and real servers.
-func (s Spec) balances() bool { return s.Lab.Forward != ForwardNone }
+// Balances reports whether the lab does load balancing, and so has services and real servers.
+func (s Spec) Balances() bool { return s.Lab.Forward != ForwardNone }
 
-// translates reports whether the replies of a forwarding mode return through the director, which can then map ports.
-func translates(forward string) bool { return forward == ForwardNAT || forward == ForwardSNAT }
+// Translates reports whether the replies of a forwarding mode return through the director, which can then map ports.
+func Translates(forward string) bool { return forward == ForwardNAT || forward == ForwardSNAT }
 
 // title names the cluster.
 func (s Spec) title() string {
-	if !s.balances() {
+	if !s.Balances() {
 		return fmt.Sprintf("Failover: %d nodes share a virtual IP (VIP)", s.Lab.Directors)
 	}
 	return fmt.Sprintf("Load balancing: %s and %s, with %s",
@@ -107,18 +107,18 @@ type Service struct {
 	Extra string `toml:"extra"`
 }
 
-// servicePort is the port of the default services on the VIP. With NAT, mappedPort is their port on the real servers.
+// ServicePort is the port of the default services on the VIP. With NAT, MappedPort is their port on the real servers.
 const (
-	servicePort = 8000
-	mappedPort  = 9000
+	ServicePort = 8000
+	MappedPort  = 9000
 )
 
 // DefaultSpec returns a lab with two directors, two real servers, a UDP and a TCP service, and 1000 UDP requests and 20
 // connections a second. In an emulated test VM, a connection costs as much as ten requests.
 func DefaultSpec(forward string) Spec {
 	realPort := uint16(0)
-	if translates(forward) {
-		realPort = mappedPort
+	if Translates(forward) {
+		realPort = MappedPort
 	}
 	s := Spec{
 		Lab: Settings{
@@ -133,8 +133,8 @@ func DefaultSpec(forward string) Spec {
 		},
 		Client: Requests{UDP: 1000, TCP: 20, Timeout: time.Second},
 		Services: []Service{
-			{Name: "udp", Protocol: "udp", Port: servicePort, RealPort: realPort},
-			{Name: "tcp", Protocol: "tcp", Port: servicePort, RealPort: realPort},
+			{Name: "udp", Protocol: "udp", Port: ServicePort, RealPort: realPort},
+			{Name: "tcp", Protocol: "tcp", Port: ServicePort, RealPort: realPort},
 		},
 	}
 	if forward == ForwardNone {

@@ -139,9 +139,9 @@ func (s Spec) Validate() error {
 		bad("lab.private_real", true, "false, except with forward = dr and without directors_serve")
 	}
 	switch {
-	case s.balances() && s.Lab.DirectorsServe:
+	case s.Balances() && s.Lab.DirectorsServe:
 		between("lab.real_servers", s.Lab.RealServers, 0, 32)
-	case s.balances():
+	case s.Balances():
 		between("lab.real_servers", s.Lab.RealServers, 1, 32)
 	case s.Lab.RealServers != 0:
 		bad("lab.real_servers", s.Lab.RealServers, "0 with forward = none")
@@ -199,7 +199,7 @@ func (s Spec) validateServices() []error {
 			bad("stream", true, "false, except for tcp")
 		}
 		mapsPort := service.RealPort != 0 && service.RealPort != service.Port
-		if mapsPort && !translates(s.Lab.Forward) {
+		if mapsPort && !Translates(s.Lab.Forward) {
 			bad("real_port", service.RealPort, "the port of the service; only nat and snat map ports")
 		}
 

@@ -180,7 +180,7 @@ func TestGeneratedConfigurationsAreLegal(t *testing.T) {
 				t.Errorf("warnings: %v", cfg.Warnings)
 			}
 			v := cfg.VRRP[0]
-			if v.Priority != uint8(priority(1)) || !v.Preempt {
+			if v.Priority != uint8(Priority(1)) || !v.Preempt {
 				t.Errorf("vrrp = %+v, want the priority of d2, and preemption", v)
 			}
 			if v.Interval != 100*time.Millisecond || v.Addresses[0].Addr() != spec.VIP() {
@@ -240,19 +240,19 @@ func TestAddressesAndStationsAreDistinct(t *testing.T) {
 	spec.Lab.RealServers = 32
 	spec.Lab.IPv6 = true
 	seen := map[string]string{}
-	for _, p := range spec.layout() {
-		address4 := p.address(ipv4).Addr()
-		address6 := p.address(ipv6).Addr()
-		keys := []string{p.name, address4.String(), address6.String(), p.mac.String()}
+	for _, p := range spec.Layout() {
+		address4 := p.Address(IPv4).Addr()
+		address6 := p.Address(IPv6).Addr()
+		keys := []string{p.Name, address4.String(), address6.String(), p.mac.String()}
 		for _, key := range keys {
 			if other, taken := seen[key]; taken && p.kind != KindSwitch {
-				t.Errorf("%s has %s, and so has %s", p.name, key, other)
+				t.Errorf("%s has %s, and so has %s", p.Name, key, other)
 			}
-			seen[key] = p.name
+			seen[key] = p.Name
 		}
 		vips := spec.VIPs()
 		if address4 == vips[0] || address6 == vips[1] {
-			t.Errorf("%s has the virtual address", p.name)
+			t.Errorf("%s has the virtual address", p.Name)
 		}
 	}
 }

@@ -64,7 +64,7 @@ func deafDrill(t *testing.T, spec Spec) {
 	testenv.HostOnly(t)
 	spec.Lab.Extra = "obey_firewall = true" // it stands for a switch that loses the adverts
 	p := newPair(t, spec)
-	p.must(p.Deafen())
+	p.must(deafen(p.Cluster))
 	splitSince := p.awaitState(p.d2, "master").Since
 	for _, n := range []*Node{p.d1, p.d2} {
 		r := p.awaitRouter(n, "to notice a second master", func(r api.RouterStatus) bool {
@@ -87,7 +87,7 @@ func deafDrill(t *testing.T, spec Spec) {
 			t.Errorf("%s noticed after %v, want at most three intervals, %v, and %v more", n.Name, took, most, allowance)
 		}
 	}
-	p.must(p.Undeafen())
+	p.must(undeafen(p.Cluster))
 	p.awaitState(p.d2, "backup")
 	for _, n := range []*Node{p.d1, p.d2} {
 		p.awaitRouter(n, "to report the end of the split brain", func(r api.RouterStatus) bool {

@@ -22,8 +22,8 @@ type Step struct {
 	For *time.Duration `toml:"for"`
 }
 
-// span returns the time until the next step: For or its default.
-func (s Step) span() time.Duration {
+// Span returns the time until the next step: For or its default.
+func (s Step) Span() time.Duration {
 	if s.For == nil {
 		return defaultStepTime
 	}
@@ -111,8 +111,8 @@ func unrepaired(steps []Step) (left []Step) {
 	return left
 }
 
-// roles lists the valid values of Step.Process.
-var roles = []string{
+// Roles lists the valid values of Step.Process.
+var Roles = []string{
 	string(supervisor.Supervisor),
 	string(supervisor.Speaker),
 	string(supervisor.Director),
@@ -126,8 +126,8 @@ func (s Step) validate(spec Spec, number int) []error {
 		problem := fmt.Sprintf(format, args...)
 		errs = append(errs, fmt.Errorf("step %d (%s): %s", number, s, problem))
 	}
-	if s.span() < 0 || s.span() > maxStepTime {
-		bad("for = %v: must be 0s to %v", s.span(), maxStepTime)
+	if s.Span() < 0 || s.Span() > maxStepTime {
+		bad("for = %v: must be 0s to %v", s.Span(), maxStepTime)
 	}
 	scope, known := verbs[s.Do]
 	if !known {
@@ -144,8 +144,8 @@ func (s Step) validate(spec Spec, number int) []error {
 		bad("node = %q: must be one of %s", s.Node, strings.Join(legal, ", "))
 	}
 	switch {
-	case scope == onProcess && !slices.Contains(roles, s.Process):
-		bad("process = %q: must be one of %s", s.Process, strings.Join(roles, ", "))
+	case scope == onProcess && !slices.Contains(Roles, s.Process):
+		bad("process = %q: must be one of %s", s.Process, strings.Join(Roles, ", "))
 	case scope != onProcess && s.Process != "":
 		bad("process = %q: %s does not affect single processes", s.Process, s.Do)
 	}
@@ -156,21 +156,21 @@ func (s Step) validate(spec Spec, number int) []error {
 func (s Spec) targetNames(scope target) []string {
 	switch scope {
 	case onProcess, onDirector:
-		return s.nodeNames(KindDirector)
+		return s.NodeNames(KindDirector)
 	case onReal:
-		return s.nodeNames(KindReal)
+		return s.NodeNames(KindReal)
 	case onMachine:
-		return slices.Concat(s.nodeNames(KindDirector), s.nodeNames(KindReal))
+		return slices.Concat(s.NodeNames(KindDirector), s.NodeNames(KindReal))
 	}
 	return nil
 }
 
-// nodeNames returns the names of the nodes of a kind, in order.
-func (s Spec) nodeNames(kind Kind) []string {
+// NodeNames returns the names of the nodes of a kind, in order.
+func (s Spec) NodeNames(kind Kind) []string {
 	var names []string
-	for _, p := range s.layout() {
+	for _, p := range s.Layout() {
 		if p.kind == kind {
-			names = append(names, p.name)
+			names = append(names, p.Name)
 		}
 	}
 	return names

@@ -26,10 +26,10 @@ func TestStepsOfTheExampleAreLegal(t *testing.T) {
 	if got := spec.Steps[0].String(); got != "kill the speaker of d1" {
 		t.Errorf("first step = %q, want kill the speaker of d1", got)
 	}
-	if got := spec.Steps[0].span(); got != 3*time.Second {
+	if got := spec.Steps[0].Span(); got != 3*time.Second {
 		t.Errorf("time of a step that names none = %v, want 3s", got)
 	}
-	if got := spec.Steps[5].span(); got != 5*time.Second {
+	if got := spec.Steps[5].Span(); got != 5*time.Second {
 		t.Errorf("time of the sixth step = %v, want 5s", got)
 	}
 }

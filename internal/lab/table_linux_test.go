@@ -31,7 +31,7 @@ const (
 func tableServices(spec Spec) string {
 	own := netip.AddrPortFrom(spec.VIP(), ownPort)
 	odd := netip.AddrPortFrom(spec.VIP(), oddPort)
-	rs1 := host(ipv4.segment, hostReal)
+	rs1 := Host(IPv4.Segment, HostReal)
 	return fmt.Sprintf(`
 [[service]]
 name = "own"
@@ -74,7 +74,7 @@ func hideScheduler(t *testing.T) (hidden bool, unhide func() error) {
 	return true, unhide
 }
 
-func (n *Node) ipvsadm(args ...string) (out string, err error) {
+func ipvsadm(n *Node, args ...string) (out string, err error) {
 	err = n.Do(func() error {
 		b, err := exec.Command("ipvsadm", args...).CombinedOutput()
 		out = string(b)
@@ -86,10 +86,10 @@ func (n *Node) ipvsadm(args ...string) (out string, err error) {
 	return out, err
 }
 
-// rules returns the sorted output of ipvsadm -S. It leaves out the service "held", whose servers change
+// ipvsRules returns the sorted output of ipvsadm -S. It leaves out the service "held", whose servers change
 // during the test.
-func (n *Node) rules() ([]string, error) {
-	out, err := n.ipvsadm("-S", "-n")
+func ipvsRules(n *Node) ([]string, error) {
+	out, err := ipvsadm(n, "-S", "-n")
 	if err != nil {
 		return nil, err
 	}
@@ -127,11 +127,11 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, unhi
 		must(err)
 		return s
 	}
-	own, err := d1.startGreeter(ownPort)
+	own, err := startGreeter(d1, ownPort)
 	must(err)
 	defer func() { _ = own.Close() }()
 	callOwn := func(context.Context) error {
-		conn, by, err := c.call(ownPort)
+		conn, by, err := callService(c, ownPort)
 		if err != nil {
 			return err
 		}
@@ -162,34 +162,34 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, unhi
 		if strings.Contains(text, `service "odd"`) {
 			return errors.New(text)
 		}
-		return d1.allLoaded(ctx)
+		return allLoaded(ctx, d1)
 	})
 
-	timeouts, err := d1.ipvsadm("-L", "--timeout")
+	timeouts, err := ipvsadm(d1, "-L", "--timeout")
 	must(err)
 	if !strings.Contains(timeouts, ": 7200 ") {
 		t.Errorf("timeouts are %q, want 7200 s for tcp", timeouts)
 	}
 
 	// Another program changes the table.
-	before, err := d1.rules()
+	before, err := ipvsRules(d1)
 	must(err)
 	foreign := "-A -t 203.0.113.1:80 -s rr"
 	vip := c.Spec.VIP().String()
 	commands := []string{
 		foreign,
-		fmt.Sprintf("-e -t %s:%d -r %s:%d -g -w 77", vip, oddPort, host(ipv4.segment, hostReal), oddPort),
+		fmt.Sprintf("-e -t %s:%d -r %s:%d -g -w 77", vip, oddPort, Host(IPv4.Segment, HostReal), oddPort),
 		fmt.Sprintf("-E -t %s:%d -s rr", vip, oddPort),
 		fmt.Sprintf("-D -t %s:%d", vip, ownPort),
 	}
 	for _, command := range commands {
-		_, err := d1.ipvsadm(strings.Fields(command)...)
+		_, err := ipvsadm(d1, strings.Fields(command)...)
 		must(err)
 	}
 	want := append(slices.Clone(before), foreign)
 	slices.Sort(want)
 	mustAwait(ctx, t, "the table to be repaired", func(context.Context) error {
-		got, err := d1.rules()
+		got, err := ipvsRules(d1)
 		if err == nil && !slices.Equal(got, want) {
 			err = fmt.Errorf("the table is %q, want %q", got, want)
 		}
@@ -232,11 +232,11 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, unhi
 	must(d1.StartDirector())
 	_, err = d1.AwaitState(ctx, "master")
 	must(err)
-	mustAwait(ctx, t, "every service to be adopted", d1.allLoaded)
+	mustAwait(ctx, t, "every service to be adopted", func(ctx context.Context) error { return allLoaded(ctx, d1) })
 	if now := counted(); now < held {
 		t.Errorf("the held service has counted %d connections after the crash, and %d before", now, held)
 	}
-	got, err := d1.rules()
+	got, err := ipvsRules(d1)
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("after the crash the table is %q, %v, want %q", got, err, want)
 	}
@@ -245,7 +245,7 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, unhi
 		mustAwait(ctx, t, "the director to answer itself again", callOwn)
 	}
 	must(d1.StopDirector(ctx))
-	timeouts, err = d1.ipvsadm("-L", "--timeout")
+	timeouts, err = ipvsadm(d1, "-L", "--timeout")
 	if err != nil || strings.Contains(timeouts, ": 7200 ") {
 		t.Errorf("after the stop the timeouts are %q, %v, want the original ones", timeouts, err)
 	}
@@ -256,7 +256,7 @@ func tableStory(ctx context.Context, t *testing.T, c *Cluster, hidden bool, unhi
 func moduleStory(ctx context.Context, t *testing.T, d1 *Node) {
 	t.Helper()
 	err := Await(ctx, "ip_vs to be unloaded", func(context.Context) error {
-		if _, err := d1.ipvsadm("-C"); err != nil {
+		if _, err := ipvsadm(d1, "-C"); err != nil {
 			return err
 		}
 		return unloadIPVS()
@@ -265,10 +265,10 @@ func moduleStory(ctx context.Context, t *testing.T, d1 *Node) {
 		t.Fatal(err)
 	}
 	err = Await(ctx, "the table to be loaded again", func(ctx context.Context) error {
-		if err := d1.allLoaded(ctx); err != nil {
+		if err := allLoaded(ctx, d1); err != nil {
 			return err
 		}
-		out, err := d1.ipvsadm("-L", "--timeout")
+		out, err := ipvsadm(d1, "-L", "--timeout")
 		if err == nil && !strings.Contains(out, ": 7200 ") {
 			err = fmt.Errorf("the timeouts are %q", out)
 		}
@@ -280,7 +280,7 @@ func moduleStory(ctx context.Context, t *testing.T, d1 *Node) {
 }
 
 // allLoaded returns an error if the kernel lacks a service.
-func (n *Node) allLoaded(ctx context.Context) error {
+func allLoaded(ctx context.Context, n *Node) error {
 	status, err := n.Status(ctx)
 	if err != nil {
 		return err

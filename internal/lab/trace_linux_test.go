@@ -18,7 +18,7 @@ import (
 func (p *pair) checkTrace() {
 	p.t.Helper()
 	for _, vip := range p.Spec.VIPs() {
-		target := netip.AddrPortFrom(vip, servicePort)
+		target := netip.AddrPortFrom(vip, ServicePort)
 		client := netip.AddrPortFrom(p.clientOf(target), 40000)
 		awaitFrames := p.capture(p.d1, client, target)
 		name, err := p.request(p.Node(Client), client, target)
@@ -71,9 +71,9 @@ func (p *pair) checkTrace() {
 func (p *pair) realAddress(name string, family netip.Addr) netip.Addr {
 	i := slices.Index(p.Nodes(KindReal), p.Node(name))
 	if family.Is6() {
-		return host(ipv6.segment, hostReal+i)
+		return Host(IPv6.Segment, HostReal+i)
 	}
-	return host(ipv4.segment, hostReal+i)
+	return Host(IPv4.Segment, HostReal+i)
 }
 
 // capture starts to capture packets on a node, like haldir trace --live. The returned function waits for
@@ -91,7 +91,7 @@ func (p *pair) capture(n *Node, client, target netip.AddrPort) func() []trace.Fr
 	}
 	for _, real := range p.Nodes(KindReal) {
 		address := p.realAddress(real.Name, target.Addr())
-		w.Ends = append(w.Ends, netip.AddrPortFrom(address, mappedPort))
+		w.Ends = append(w.Ends, netip.AddrPortFrom(address, MappedPort))
 	}
 	ctx := timeoutContext(p.t, patience)
 	var frames []trace.Frame

@@ -15,12 +15,12 @@ import (
 // setUplink sets the tracked interface of a node, lo, up or down.
 func (p *pair) setUplink(n *Node, up bool) {
 	p.t.Helper()
-	link, err := n.ns.links.LinkByName("lo")
+	link, err := n.NS.Links.LinkByName("lo")
 	p.must(err)
 	if up {
-		p.must(n.ns.links.LinkSetUp(link))
+		p.must(n.NS.Links.LinkSetUp(link))
 	} else {
-		p.must(n.ns.links.LinkSetDown(link))
+		p.must(n.NS.Links.LinkSetDown(link))
 	}
 }
 

@@ -128,8 +128,8 @@ func newYard(t *testing.T) *yard {
 	full := y.addToConfig("full", ForwardNAT, "tcp", extraKeys{server: ", upper = 3"})
 	y.serve(ForwardNAT, "tcp", full)
 	y.addToConfig("refusing", ForwardNAT, "tcp", extraKeys{})
-	gateway := host(ipv4.segment, hostInside)
-	y.mustRun(y.Node("rs2"), "ip", "route", "add", ipv4.clientSide.String(), "via", gateway.String())
+	gateway := Host(IPv4.Segment, HostInside)
+	y.mustRun(y.Node("rs2"), "ip", "route", "add", IPv4.ClientSide.String(), "via", gateway.String())
 	for _, mode := range yardModes {
 		for _, h := range habits {
 			var keys extraKeys
@@ -156,7 +156,7 @@ func newYard(t *testing.T) *yard {
 // serverOf returns the real server of a forwarding mode.
 func (y *yard) serverOf(mode string) *Node {
 	i := slices.Index(yardModes, mode)
-	return y.Node(realName(i))
+	return y.Node(RealName(i))
 }
 
 // extraKeys are further keys of a service and of its real server, in TOML.
@@ -164,11 +164,11 @@ type extraKeys struct{ service, server string }
 
 // addToConfig adds a service with a port of its own to the configuration.
 func (y *yard) addToConfig(name, mode, protocol string, keys extraKeys) netip.AddrPort {
-	port := servicePort + uint16(len(y.listens))
+	port := ServicePort + uint16(len(y.listens))
 	listen := netip.AddrPortFrom(y.Spec.VIP(), port)
 	y.listens[name] = listen
 	if mode == ForwardSNAT {
-		keys.service += fmt.Sprintf("snat_source = [%q]\n", host(ipv4.segment, hostInside))
+		keys.service += fmt.Sprintf("snat_source = [%q]\n", Host(IPv4.Segment, HostInside))
 	}
 	server := y.serverOf(mode).Address
 	fmt.Fprintf(&y.config, "\n[[service]]\nname = %q\nlisten = [%q]\nforward = %q\nprotocol = %q\n",
@@ -258,7 +258,7 @@ func (y *yard) watch(d time.Duration) {
 // drop makes a node drop the packets that match an expression of nft, unless they come from the director.
 func (y *yard) drop(n *Node, match string) {
 	const addChain = "add table ip test; add chain ip test input { type filter hook input priority 0; };"
-	director := host(ipv4.segment, hostDirector)
+	director := Host(IPv4.Segment, HostDirector)
 	addRule := fmt.Sprintf("add rule ip test input %s ip saddr != %s drop", match, director)
 	y.mustRun(n, "nft", addChain, addRule)
 }
@@ -278,11 +278,11 @@ func (y *yard) startProxy() {
 	path := filepath.Join(y.t.TempDir(), "haproxy.cfg")
 	y.must(os.WriteFile(path, []byte(text), 0o644))
 	argv := []string{testenv.Program(y.t, "haproxy", "haproxy"), "-db", "-f", path}
-	proxy, err := client.ns.start("haproxy", path+".log", argv, y.t.Output())
+	proxy, err := client.NS.Start("haproxy", path+".log", argv, y.t.Output())
 	y.must(err)
 	y.t.Cleanup(func() {
-		_ = proxy.cmd.Process.Kill()
-		<-proxy.ended
+		_ = proxy.Cmd.Process.Kill()
+		<-proxy.Ended
 	})
 	lastListener := throughProxy(y.listens[ForwardSNAT+"-proxy"])
 	y.await("HAProxy to listen", func(context.Context) error {
@@ -301,7 +301,7 @@ func throughProxy(to netip.AddrPort) netip.AddrPort {
 // dial connects from the client. It has its own thread, so that it does not delay other clients.
 func (y *yard) dial(protocol string, to netip.AddrPort, timeout time.Duration) (conn net.Conn, err error) {
 	osthread.Do(func() {
-		err = netns.Set(y.Node(Client).ns.fd)
+		err = netns.Set(y.Node(Client).NS.FD)
 		if err == nil {
 			conn, err = net.DialTimeout(protocol, to.String(), timeout)
 		}
@@ -378,8 +378,8 @@ func (y *yard) scan(ctx context.Context, to netip.AddrPort) error {
 	sent := 0
 	return regularly(ctx, 4*time.Second, func() error {
 		sent++
-		number := hostClient + sent%clientAddresses
-		from := host(ipv4.clientSide, number)
+		number := HostClient + sent%ClientAddresses
+		from := Host(IPv4.ClientSide, number)
 		sourcePort := uint16(20000 + sent)
 		segment := make([]byte, fixedLength)
 		binary.BigEndian.PutUint16(segment, sourcePort)

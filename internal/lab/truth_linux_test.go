@@ -31,7 +31,7 @@ import (
 // site is a lab with one director and one service, in which mistakes are made.
 type site struct {
 	*pair
-	family   networks
+	family   Networks
 	protocol string
 	tested   bool // haldir can test the real servers at the virtual address
 }
@@ -95,7 +95,7 @@ var mistakes = []mistake{
 		name:     "a route back past the director",
 		forwards: []string{ForwardNAT},
 		set: func(s *site, wrong bool) error {
-			return s.route(wrong, hostRouter, "rs1", "rs2")
+			return s.route(wrong, HostRouter, "rs1", "rs2")
 		},
 		answered: noneThrough,
 	},
@@ -118,7 +118,7 @@ func TestVerdictAgreesWithClients(t *testing.T) {
 	var sites sync.WaitGroup
 	defer sites.Wait()
 	slots := make(chan struct{}, 3)
-	run := func(name, forward string, family networks, service Service, play func(*site)) {
+	run := func(name, forward string, family Networks, service Service, play func(*site)) {
 		slots <- struct{}{}
 		sites.Go(func() {
 			defer func() { <-slots }()
@@ -129,7 +129,7 @@ func TestVerdictAgreesWithClients(t *testing.T) {
 		})
 	}
 	for _, forward := range forwards {
-		for name, family := range map[string]networks{"IPv4": ipv4, "IPv6": ipv6} {
+		for name, family := range map[string]Networks{"IPv4": IPv4, "IPv6": IPv6} {
 			run(forward+" "+name, forward, family, Service{Protocol: "tcp"}, func(s *site) {
 				for _, m := range mistakes {
 					if slices.Contains(m.forwards, forward) {
@@ -140,16 +140,16 @@ func TestVerdictAgreesWithClients(t *testing.T) {
 		}
 	}
 	later := func(s *site) { s.playWhileServing(noRouteBack, oneWithoutRouteBack) }
-	run("dr with a mark", ForwardDR, ipv4, Service{Protocol: "tcp", Extra: "fwmark = 7"}, later)
-	run("nat with UDP", ForwardNAT, ipv6, Service{Protocol: "udp"}, later)
+	run("dr with a mark", ForwardDR, IPv4, Service{Protocol: "tcp", Extra: "fwmark = 7"}, later)
+	run("nat with UDP", ForwardNAT, IPv6, Service{Protocol: "udp"}, later)
 }
 
-func newSite(t *testing.T, forward string, family networks, service Service) *site {
+func newSite(t *testing.T, forward string, family Networks, service Service) *site {
 	service.Name = "web"
-	service.Port = servicePort
+	service.Port = ServicePort
 	spec := DefaultSpec(forward)
 	spec.Lab.Directors = 1
-	spec.Lab.IPv6 = family == ipv6
+	spec.Lab.IPv6 = family == IPv6
 	spec.Services = []Service{service}
 	spec.Lab.Interval = 500 * time.Millisecond
 	spec.Lab.CheckEvery = 3 * time.Second
@@ -164,7 +164,7 @@ func newSite(t *testing.T, forward string, family networks, service Service) *si
 	var text strings.Builder
 	spec.Services = nil
 	text.WriteString(spec.Configuration())
-	spec.writeService(&text, service, family)
+	spec.WriteService(&text, service, family)
 	s.must(os.WriteFile(c.ConfigPath, []byte(text.String()), 0o644))
 	s.mustFinish(c.StartServers)
 	return s
@@ -259,8 +259,8 @@ func (s *site) awaitAgreement(what string, c *asker, want share) {
 
 // statusAgrees reports whether a status is right for a client that gets a share of its requests through.
 func (s *site) statusAgrees(status api.Status, got share) bool {
-	rs1 := host(s.family.segment, hostReal).String()
-	rs2 := host(s.family.segment, hostReal+1).String()
+	rs1 := Host(s.family.Segment, HostReal).String()
+	rs2 := Host(s.family.Segment, HostReal+1).String()
 	problems := strings.Join(status.Problems, "\n")
 	mentions := func(text string) bool { return strings.Contains(problems, text) }
 	switch got {
@@ -315,7 +315,7 @@ func (s *site) unprepare(wrong bool) (err error) {
 	for _, n := range s.Nodes(KindReal) {
 		change := n.ApplyRealServer
 		if wrong {
-			change = n.RemoveRealServer
+			change = func(ctx context.Context) error { return removeRealServer(ctx, n) }
 		}
 		ctx := timeoutContext(s.t, patience)
 		err = errors.Join(err, change(ctx))
@@ -328,13 +328,13 @@ const noGateway = 0
 
 // route sends the packets of some real servers for the client to a wrong gateway, which is given by its host number.
 func (s *site) route(wrong bool, gateway int, servers ...string) (err error) {
-	route := &netlink.Route{Dst: ipNet(s.family.clientSide), Type: unix.RTN_UNREACHABLE}
+	route := &netlink.Route{Dst: IPNet(s.family.ClientSide), Type: unix.RTN_UNREACHABLE}
 	if gateway != noGateway {
-		via := host(s.family.segment, gateway)
+		via := Host(s.family.Segment, gateway)
 		route = &netlink.Route{Dst: route.Dst, Gw: via.AsSlice()}
 	}
 	for _, name := range servers {
-		links := s.Node(name).ns.links
+		links := s.Node(name).NS.Links
 		change := links.RouteDel
 		if wrong {
 			change = links.RouteAdd
@@ -346,7 +346,7 @@ func (s *site) route(wrong bool, gateway int, servers ...string) (err error) {
 
 // firewall drops the requests for the service on the director.
 func (s *site) firewall(wrong bool) error {
-	return s.onDirectors("changing the firewall", func(conn *nftables.Conn) {
+	return onDirectors(s.Cluster, "changing the firewall", func(conn *nftables.Conn) {
 		table := &nftables.Table{Family: nftables.TableFamilyINet, Name: "filter"}
 		nft.Remove(conn, table)
 		if !wrong {
@@ -360,7 +360,7 @@ func (s *site) firewall(wrong bool) error {
 			Priority: nftables.ChainPriorityFilter,
 		})
 		const offsetDestinationPort = 2
-		port := binary.BigEndian.AppendUint16(nil, servicePort)
+		port := binary.BigEndian.AppendUint16(nil, ServicePort)
 		exprs := nft.MatchBytes(expr.PayloadBaseTransportHeader, offsetDestinationPort, port)
 		exprs = append(exprs, &expr.Verdict{Kind: expr.VerdictDrop})
 		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: exprs})
@@ -382,9 +382,9 @@ func (s *site) startClient() *asker {
 		requests.Wait()
 	}}
 	s.t.Cleanup(c.stop)
-	ns := s.Node(Client).ns.fd
-	vip := host(s.family.segment, hostVIP)
-	to := netip.AddrPortFrom(vip, servicePort)
+	ns := s.Node(Client).NS.FD
+	vip := Host(s.family.Segment, HostVIP)
+	to := netip.AddrPortFrom(vip, ServicePort)
 	requests.Go(func() {
 		for syncx.Sleep(ctx, 500*time.Millisecond) == nil {
 			i := c.beginRequest()

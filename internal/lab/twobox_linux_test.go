@@ -22,9 +22,9 @@ func TestTwoMachinesAreDirectorsAndRealServersAtOnce(t *testing.T) {
 		p.expectARPOwners(allowance, owners...)
 		p.watchARP()
 		p.awaitHolders(master)
-		for _, n := range p.servers() {
-			p.mustFinish(n.VerifyRealServer)
-			if has, err := n.HasOn("lo", p.Spec.VIP()); err != nil || !has {
+		for _, n := range p.Servers() {
+			p.mustVerifyRealServer(n)
+			if has, err := holdsAddressOn(n, "lo", p.Spec.VIP()); err != nil || !has {
 				t.Errorf("%s: %s has the address on lo: %v, %v", phase, n.Name, has, err)
 			}
 		}
@@ -44,7 +44,7 @@ func TestTwoMachinesAreDirectorsAndRealServersAtOnce(t *testing.T) {
 	p.expectNoFindings("d1", "d2")
 	p.mustFinish(p.d1.StopResponder)
 	p.awaitPool(p.d1, 1)
-	p.mustFinish(p.d1.RemoveRealServer)
+	p.mustRemoveRealServer(p.d1)
 	p.mark("without one")
 	p.awaitServedBy("d2")
 	p.awaitHolders(p.d1)

@@ -18,7 +18,7 @@ func upgradeStory(ctx context.Context, t *testing.T, c *Cluster, table []string)
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, _, err := c.call(heldPort)
+	conn, _, err := callService(c, heldPort)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func upgradeStory(ctx context.Context, t *testing.T, c *Cluster, table []string)
 	if err != nil {
 		t.Errorf("the open connection after the upgrade: %v", err)
 	}
-	got, err := d1.rules()
+	got, err := ipvsRules(d1)
 	if err != nil || !slices.Equal(got, table) {
 		t.Errorf("after the upgrade the table is %q, %v, want %q", got, err, table)
 	}

@@ -53,7 +53,7 @@ func TestChecksThroughTheVirtualAddress(t *testing.T) {
 			if forward == ForwardNAT {
 				return
 			}
-			p.mustFinish(rs1.RemoveRealServer)
+			p.mustRemoveRealServer(rs1)
 			for _, n := range []*Node{p.d1, p.d2} {
 				p.awaitHealth(n, rs1, "down", "virtual address not served")
 				p.awaitHealth(n, rs2, "up", "")
@@ -103,7 +103,7 @@ func TestAServerWithoutTheVirtualAddressIsFound(t *testing.T) {
 			rs1 := p.Node("rs1")
 			rs2 := p.Node("rs2")
 			p.awaitVerdict("OK")
-			p.mustFinish(rs1.RemoveRealServer)
+			p.mustRemoveRealServer(rs1)
 			for _, n := range []*Node{p.d1, p.d2} {
 				p.awaitHealth(n, rs1, "down", "virtual address not served")
 				p.awaitHealth(n, rs2, "up", "")
@@ -111,7 +111,7 @@ func TestAServerWithoutTheVirtualAddressIsFound(t *testing.T) {
 			p.awaitPool(p.d1, 1)
 			p.awaitServedBy("rs2")
 			p.awaitVerdict("OK")
-			p.mustFinish(rs2.RemoveRealServer)
+			p.mustRemoveRealServer(rs2)
 			p.awaitVerdict("Not served: too few real servers")
 			p.awaitPool(p.d1, 2)
 			p.mustFinish(rs1.ApplyRealServer)

@@ -177,7 +177,7 @@ func parseVirtual(b []byte) (vframe, bool) {
 
 // portOf returns the port where the switch has learned a MAC address, or "".
 func (p *pair) portOf(mac net.HardwareAddr) (string, error) {
-	links := p.Node(Switch).ns.links
+	links := p.Node(Switch).NS.Links
 	entries, err := nldump.Whole(context.Background(), func() ([]netlink.Neigh, error) {
 		return links.NeighList(0, unix.AF_BRIDGE)
 	})
@@ -229,7 +229,7 @@ func (p *pair) neighbour(a netip.Addr) string {
 		family = unix.AF_INET6
 	}
 	entries, err := nldump.Whole(context.Background(), func() ([]netlink.Neigh, error) {
-		return p.Node(Router).ns.links.NeighList(0, family)
+		return p.Node(Router).NS.Links.NeighList(0, family)
 	})
 	p.must(err)
 	for _, e := range entries {
@@ -308,10 +308,10 @@ func TestVirtualMAC(t *testing.T) {
 	p.stopDirector(p.d2)
 	p.stopDirector(p.d1)
 	for _, n := range []*Node{p.d1, p.d2} {
-		n.expectNoVirtualMAC(t)
+		expectNoVirtualMAC(t, n)
 	}
 	reports := p.stopClient()
-	for _, stream := range spec.streams() {
+	for _, stream := range spec.Streams() {
 		p.expectNoLoss(reports, stream, "test")
 	}
 }
@@ -376,9 +376,9 @@ func (p *pair) awaitVirtualMACLinks(master, backup *Node) {
 }
 
 // expectNoVirtualMAC checks that a node has no interfaces and kernel parameters for virtual MAC addresses left.
-func (n *Node) expectNoVirtualMAC(t *testing.T) {
+func expectNoVirtualMAC(t *testing.T, n *Node) {
 	t.Helper()
-	links, err := nldump.Whole(t.Context(), n.ns.links.LinkList)
+	links, err := nldump.Whole(t.Context(), n.NS.Links.LinkList)
 	if err != nil {
 		t.Fatal(err)
 	}

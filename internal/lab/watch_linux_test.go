@@ -15,7 +15,7 @@ func awaitTenProbes(t *testing.T, w *ARPWatch) {
 
 func TestAnARPWatchNamesTheOwner(t *testing.T) {
 	c := newBareCluster(t)
-	w, err := c.WatchARP(c.Spec.VIP(), 10*time.Millisecond)
+	w, err := watchARP(c, c.Spec.VIP(), 10*time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,11 +37,11 @@ func TestAnARPWatchNamesTheOwner(t *testing.T) {
 
 func TestAnARPWatchSeesTwoOwners(t *testing.T) {
 	c := newBareCluster(t)
-	vip := hostPrefix(ipv4.segment, hostVIP)
-	if err := addAddress(c.Node("d2").ns, Interface, vip); err != nil {
+	vip := HostPrefix(IPv4.Segment, HostVIP)
+	if err := AddAddress(c.Node("d2").NS, Interface, vip); err != nil {
 		t.Fatal(err)
 	}
-	w, err := c.WatchARP(c.Spec.VIP(), 10*time.Millisecond)
+	w, err := watchARP(c, c.Spec.VIP(), 10*time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func TestAnARPWatchSeesTwoOwners(t *testing.T) {
 
 func TestAnARPWatchCountsSilence(t *testing.T) {
 	c := newCluster(t, DefaultSpec(ForwardNone), Options{})
-	w, err := c.WatchARP(c.Spec.VIP(), 10*time.Millisecond)
+	w, err := watchARP(c, c.Spec.VIP(), 10*time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func TestAnARPWatchCountsSilence(t *testing.T) {
 
 func TestReplyWatchNamesTheSender(t *testing.T) {
 	c := newBareCluster(t)
-	w, err := c.WatchReplies(c.Spec.VIP())
+	w, err := watchReplies(c, c.Spec.VIP())
 	if err != nil {
 		t.Fatal(err)
 	}

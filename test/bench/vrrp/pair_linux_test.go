@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -261,7 +262,7 @@ func (p *pair) awaitPresence(i int, address netip.Addr, want bool) {
 	p.Helper()
 	what := fmt.Sprintf("%s of %s to have the address: %v", p.nodes[i].Name, p.programName(), want)
 	testenv.Await(p.B, what, func() bool {
-		has, err := p.nodes[i].Has(address)
+		has, err := holdsAddress(p.nodes[i], address)
 		p.must(err)
 		return has == want
 	})
@@ -304,4 +305,10 @@ func (p *pair) stopClient() []traffic.Report {
 	reports, err := p.client.Stop(ctx)
 	p.must(err)
 	return reports
+}
+
+// holdsAddress reports whether the node's kernel has an address, on any interface.
+func holdsAddress(n *lab.Node, address netip.Addr) (bool, error) {
+	present, err := n.Addresses("")
+	return slices.Contains(present, address), err
 }

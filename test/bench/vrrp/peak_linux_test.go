@@ -83,7 +83,7 @@ func (p *pair) peak() string {
 
 	moves := 0
 	for had := false; syncx.Sleep(ctx, 10*time.Millisecond) == nil; {
-		has, err := p.nodes[1].Has(p.Spec.VIP())
+		has, err := holdsAddress(p.nodes[1], p.Spec.VIP())
 		p.must(err)
 		if has != had {
 			moves++

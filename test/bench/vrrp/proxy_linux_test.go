@@ -130,7 +130,7 @@ func (p *pair) dial(address string) (conn net.Conn, err error) {
 // moveAddress moves the address to the other node, and returns when only that node serves.
 func (p *pair) moveAddress() {
 	p.Helper()
-	firstHasVIP, err := p.nodes[0].Has(p.Spec.VIP())
+	firstHasVIP, err := holdsAddress(p.nodes[0], p.Spec.VIP())
 	p.must(err)
 	firstIsMaster := firstHasVIP && !p.lingers(0)
 	if firstIsMaster {

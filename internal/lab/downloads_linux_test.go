@@ -9,41 +9,52 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/lab/traffic"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// Downloads are connections of the client on which real servers send data until the cluster is closed. The methods are
+// Downloads are connections of the client on which real servers send data until the test ends. The methods are
 // safe for concurrent use.
 type Downloads struct{ all []*download }
 
+// downloadState is the state of a connection to a streaming service.
+type downloadState struct {
+	Source netip.AddrPort
+	Server string // empty until the first data arrives
+	Bytes  int64
+	// Silence is the longest time without data.
+	Silence time.Duration
+	// Broken is the reason why the connection ended. It is empty while the connection is open.
+	Broken string
+}
+
 type download struct {
 	mu    sync.Mutex
-	state traffic.Download
+	state downloadState
 	last  time.Time // when the latest read returned; at first, when the connection was opened
 }
 
-// StartDownloads opens count connections in each IP family to the first streaming service.
-func (c *Cluster) StartDownloads(ctx context.Context, count int) (*Downloads, error) {
+// startDownloads opens count connections in each IP family to the first streaming service.
+func startDownloads(ctx context.Context, t *testing.T, c *Cluster, count int) (*Downloads, error) {
 	service, ok := slicesx.Find(c.Spec.Services, func(service Service) bool { return service.Stream })
 	if !ok || count < 1 {
 		return nil, errors.New("downloads need a service with stream = true, and a count of at least 1")
 	}
 	var all []*download
-	for _, f := range c.Spec.families() {
-		target := f.vipPort(service.Port)
-		sources := f.clientSources()
+	for _, f := range c.Spec.Families() {
+		target := f.VIPPort(service.Port)
+		sources := f.ClientSources()
 		for n := range count {
 			source := sources[n%len(sources)]
-			conn, err := c.dialFromClient(ctx, source, target)
+			conn, err := dialFromClient(ctx, c, source, target)
 			if err != nil {
 				return nil, fmt.Errorf("starting a download: %w", err)
 			}
-			c.downloads = append(c.downloads, conn)
+			t.Cleanup(func() { _ = conn.Close() })
 			local := conn.LocalAddr().(*net.TCPAddr)
-			d := &download{state: traffic.Download{Source: local.AddrPort()}, last: time.Now()}
+			d := &download{state: downloadState{Source: local.AddrPort()}, last: time.Now()}
 			all = append(all, d)
 			go d.read(conn)
 		}
@@ -52,9 +63,9 @@ func (c *Cluster) StartDownloads(ctx context.Context, count int) (*Downloads, er
 }
 
 // dialFromClient opens a TCP connection from one of the client's addresses.
-func (c *Cluster) dialFromClient(ctx context.Context, source netip.Addr, target netip.AddrPort) (net.Conn, error) {
+func dialFromClient(ctx context.Context, c *Cluster, source netip.Addr, target netip.AddrPort) (net.Conn, error) {
 	local := &net.TCPAddr{IP: source.AsSlice()}
-	dialer := net.Dialer{LocalAddr: local, Timeout: connectTimeout}
+	dialer := net.Dialer{LocalAddr: local, Timeout: ConnectTimeout}
 	var conn net.Conn
 	err := c.Node(Client).Do(func() (err error) {
 		conn, err = dialer.DialContext(ctx, "tcp", target.String())
@@ -84,8 +95,8 @@ func (d *download) read(conn net.Conn) {
 }
 
 // State returns the state of each connection.
-func (d *Downloads) State() []traffic.Download {
-	return slicesx.Map(d.all, func(one *download) traffic.Download {
+func (d *Downloads) State() []downloadState {
+	return slicesx.Map(d.all, func(one *download) downloadState {
 		one.mu.Lock()
 		defer one.mu.Unlock()
 		state := one.state
