@@ -69,7 +69,7 @@ func (f fault) play(w *ward) {
 }
 
 // clusterFaults is the file with the tests of faults that need a whole cluster.
-const clusterFaults = "../lab/doctor_linux_test.go"
+const clusterFaults = "../../test/stories/doctor_linux_test.go"
 
 // Every kind of finding has a test that causes the fault on a real kernel.
 func TestEveryKindHasATestThatMakesTheFault(t *testing.T) {

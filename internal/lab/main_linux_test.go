@@ -12,9 +12,5 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == killedLab {
 		os.Exit(waitToBeKilled())
 	}
-	status := testenv.WatchRaces(m).Run()
-	if buildFolder != "" {
-		_ = os.RemoveAll(buildFolder)
-	}
-	os.Exit(status)
+	os.Exit(testenv.WatchRaces(m).Run())
 }

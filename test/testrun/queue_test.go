@@ -14,7 +14,7 @@ func TestGuestsThatShareAQueueEndTogether(t *testing.T) {
 		q := newQueue([]guest.Step{
 			{Name: module + "arp", Timeout: time.Minute},
 			{Name: module + "healthcheck", Timeout: time.Minute},
-			{Name: module + "internal/lab", Timeout: 2 * time.Minute},
+			{Name: module + "test/stories", Timeout: 2 * time.Minute},
 		})
 		started := time.Now()
 		var guests sync.WaitGroup
