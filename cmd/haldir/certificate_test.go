@@ -11,6 +11,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -33,16 +35,29 @@ func TestCheckAcceptsCertificateWithNegativeSerialNumber(t *testing.T) {
 	defer server.Close()
 
 	port := server.Listener.Addr().(*net.TCPAddr).Port
-	check := fmt.Sprintf(`
+	config := fmt.Sprintf(`
+[[vrrp]]
+name = "edge"
+interface = "lo"
+router_id = 51
+priority = { lvs1 = 150, lvs2 = 100 }
+addresses = ["192.0.2.100/24"]
+
+[[service]]
+name = "web"
+listen = ["192.0.2.100:80"]
+[[service.real]]
+address = "192.0.2.11"
 [service.real.check]
 type = "tls"
 address = "127.0.0.1"
 port = %d
 skip_verify = true
 `, port)
-	path := writeConfig(t, router+service+check)
-	status, stdout, stderr := haldir("check", "--probe", "-c", path, "--node", "lvs1")
-	if status != exitDone {
-		t.Errorf("status %d, output:\n%s%s", status, stdout, stderr)
+	path := filepath.Join(t.TempDir(), "haldir.toml")
+	testenv.Must(t, os.WriteFile(path, []byte(config), 0o600))
+	var out bytes.Buffer
+	if status := run([]string{"check", "--probe", "-c", path, "--node", "lvs1"}, &out, &out); status != 0 {
+		t.Errorf("status %d, output:\n%s", status, &out)
 	}
 }

@@ -42,7 +42,7 @@ func TestVersionIsThatOfTheDocuments(t *testing.T) {
 		return string(text)
 	}
 	var out bytes.Buffer
-	if status := run([]string{"version"}, &out, &out); status != exitDone {
+	if status := run([]string{"version"}, &out, &out); status != 0 {
 		t.Fatalf("exit status %d: %s", status, &out)
 	}
 	number := strings.Fields(out.String())[1]

@@ -16,7 +16,7 @@ import (
 )
 
 // The ports of a proxy. On closingPort, nginx closes keep-alive connections as the manual advises. The advice for
-// HAProxy needs systemd, so its test is in cmd/haldir.
+// HAProxy needs systemd, so its test is in test/e2e.
 const (
 	keepingPort = 80
 	closingPort = 81

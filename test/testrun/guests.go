@@ -98,7 +98,7 @@ func (r *runner) sideBySide(ctx context.Context, jobs []guestJob) error {
 // kernelSensitive lists tests that pass on this machine's kernel, but might fail on older kernels. A name may be
 // a regular expression.
 var kernelSensitive = []name{
-	{module + "cmd/haldir", "TestCleanup.*"},
+	{module + "test/e2e", "TestCleanup.*"},
 	{module + "internal/doctor/facts", "TestKernel.*"},
 	{module + "internal/linux/netif", "TestKernel.*"},
 	{module + "internal/linux/relay", "TestKernel.*"},

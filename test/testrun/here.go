@@ -24,7 +24,7 @@ var parallelism = strconv.Itoa(2 * runtime.NumCPU())
 
 // longestFirst selects all packages, in the order that ends soonest.
 var longestFirst = []string{
-	"./cmd/haldir", "./test/stories", "./test/examples", "./internal/daemon/director", "./test/acceptance", "./...",
+	"./test/e2e", "./test/stories", "./test/examples", "./internal/daemon/director", "./test/acceptance", "./...",
 }
 
 // here runs tests on this machine's kernel.
