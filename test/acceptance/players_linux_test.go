@@ -18,6 +18,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/lab/guest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/test/acceptance/internal/judge"
+	"github.com/haldir-lb/haldir/test/guesttest"
 )
 
 // Each cell is played by a process of its own, on this kernel or in a guest. It prints the record, and the table
@@ -144,7 +145,7 @@ func (tb *table) guestFiles(places []place) (guest.Files, guest.Step) {
 			files[path] = p.recipe.recordRules(tb)
 		}
 	}
-	tests, err := guest.TestStep(tb.Context(), nil, files, ".", tb.TempDir(), nil)
+	tests, err := guesttest.Step(tb.Context(), nil, files, ".", tb.TempDir(), nil)
 	testenv.Must(tb, err)
 	return files, tests
 }

@@ -1,7 +1,7 @@
 // Command guestrun runs a program, or the tests of Go packages, in a test VM whose kernel has ip_vs.
 //
 //	go run ./test/guestrun -- cat /proc/net/ip_vs
-//	go run ./test/guestrun -test ./ipvsctl/ipvsnl -test ./lab -- -test.v
+//	go run ./test/guestrun -test ./ipvsctl/ipvsnl -test ./test/stories -- -test.v
 package main
 
 import (
@@ -19,7 +19,7 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	args := append([]string{"guestrun"}, os.Args[1:]...)
-	status := guest.Main(ctx, args, os.Stdout, os.Stderr)
+	status := run(ctx, args, os.Stdout, os.Stderr)
 	stop()
 	os.Exit(status)
 }

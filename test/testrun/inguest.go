@@ -17,6 +17,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/lab/guest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/test/guesttest"
 )
 
 // basePrograms are the programs of a bare Debian that tests run. A test VM gets them, and testenv.Tools.
@@ -174,7 +175,7 @@ func (g inGuest) buildTests(ctx context.Context, tests []name, dir string) ([]gu
 		packageFiles[i] = make(guest.Files)
 		building.Go(func() (err error) {
 			buildDir := filepath.Join(dir, strconv.Itoa(i))
-			steps[i], err = guest.TestStep(buildCtx, nil, packageFiles[i], pkg, buildDir, flags)
+			steps[i], err = guesttest.Step(buildCtx, nil, packageFiles[i], pkg, buildDir, flags)
 			return err
 		})
 	}

@@ -1,8 +1,6 @@
 package guest
 
 import (
-	"fmt"
-	"io"
 	"os"
 
 	"golang.org/x/term"
@@ -42,5 +40,3 @@ func (p Progress) begin(step string) {
 		p(step)
 	}
 }
-
-func writeProgress(w io.Writer, step string) { fmt.Fprintln(w, "guest:", step) }

@@ -13,12 +13,11 @@
 //  2. List what the VM needs in [Options.Files]. [Files.AddProgram] adds an installed program with its shared
 //     libraries.
 //  3. Call [Run] for one program, or [RunAll] to run a [Step] for each of several programs in the same VM.
-//     [TestStep] builds the step for a Go package's tests.
 //  4. Check both the error and the [Result]. An error means that the VM failed, while the Result tells you whether
 //     the program did.
 //
-// A program can call [Inside] to find out whether it's running in the VM. [Main] implements the guestrun command,
-// which does all of this from the shell.
+// A program can call [Inside] to find out whether it's running in the VM. The command in test/guestrun does all
+// of this from the shell.
 //
 // # The kernel and root file system
 //

@@ -23,7 +23,8 @@ func (f Files) AddProgram(name string) error {
 	return nil
 }
 
-func lookProgram(name string) (string, error) {
+// LookProgram returns the absolute path of a program on the host. It searches PATH and the sbin directories.
+func LookProgram(name string) (string, error) {
 	if strings.Contains(name, "/") {
 		return filepath.Abs(name)
 	}
@@ -36,12 +37,12 @@ func lookProgram(name string) (string, error) {
 }
 
 func hasProgram(name string) bool {
-	_, err := lookProgram(name)
+	_, err := LookProgram(name)
 	return err == nil
 }
 
 func (f Files) addProgram(name string) error {
-	path, err := lookProgram(name)
+	path, err := LookProgram(name)
 	if err != nil {
 		return err
 	}
@@ -79,4 +80,14 @@ func scriptInterpreter(contents string) []string {
 		return fields[:2]
 	}
 	return fields[:1]
+}
+
+func isFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
+func isDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
 }

@@ -84,7 +84,7 @@ func unpackKernel(ctx context.Context, deb, dir string) error {
 		return err
 	}
 
-	depmod, err := lookProgram("depmod")
+	depmod, err := LookProgram("depmod")
 	if err != nil {
 		return err
 	}

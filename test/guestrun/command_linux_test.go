@@ -1,14 +1,43 @@
-package guest_test
+package main
 
 import (
 	"context"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"go.uber.org/goleak"
+
 	"github.com/haldir-lb/haldir/internal/lab/guest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
+
+func TestMain(m *testing.M) {
+	if status, ok := guest.Dispatch(); ok {
+		os.Exit(status)
+	}
+	goleak.VerifyTestMain(m)
+}
+
+// needGuest skips the test unless a guest can be booted without downloading, or
+// HALDIR_TEST_REQUIRE lists "guest".
+func needGuest(t *testing.T) {
+	t.Helper()
+	testenv.Long(t)
+	if testenv.Required("guest") {
+		return
+	}
+	if _, err := exec.LookPath("qemu-system-x86_64"); err != nil {
+		t.Skip("needs qemu-system-x86_64, or HALDIR_TEST_REQUIRE=guest to install it")
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // prevents a download
+	if _, err := guest.Prepare(ctx, "", nil); err != nil {
+		t.Skipf("needs a guest kernel in the cache, or HALDIR_TEST_REQUIRE=guest to fetch it: %v", err)
+	}
+}
 
 // guestrun runs a command line, and returns its exit status and its output.
 func guestrun(ctx context.Context, t *testing.T, args ...string) (status int, stdout, stderr string) {
@@ -16,7 +45,7 @@ func guestrun(ctx context.Context, t *testing.T, args ...string) (status int, st
 	outFile := createOutputFile(t)
 	errFile := createOutputFile(t)
 	argv := append([]string{"guestrun"}, args...)
-	status = guest.Main(ctx, argv, outFile, errFile)
+	status = run(ctx, argv, outFile, errFile)
 	return status, closeAndRead(t, outFile), closeAndRead(t, errFile)
 }
 

@@ -1,4 +1,4 @@
-package guest
+package main
 
 import (
 	"context"
@@ -11,7 +11,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/lab/guest"
 	"github.com/haldir-lb/haldir/internal/linux/privilege"
+	"github.com/haldir-lb/haldir/test/guesttest"
 )
 
 const usage = `usage: %[1]s [flags] -- PROGRAM [ARGUMENT...]
@@ -23,7 +25,7 @@ The exit status is that of the program, 1 if a test failed, 2 for wrong usage, 3
 failed, 130 after an interrupt.
 `
 
-// The exit statuses of Main, besides those of the program.
+// The exit statuses of run, besides those of the program.
 const (
 	statusFailed      = 1
 	statusUsage       = 2
@@ -34,22 +36,22 @@ const (
 // command is a parsed command line.
 type command struct {
 	name               string
-	options            Options
+	options            guest.Options
 	packages           []string
 	prepare, kernelLog bool
 }
 
-// Main runs the command line of guestrun, and returns the exit status. args[0] is the name of the command in messages.
-func Main(ctx context.Context, args []string, stdout, stderr *os.File) int {
+// run runs the command line of guestrun, and returns the exit status. args[0] is the name of the command in messages.
+func run(ctx context.Context, args []string, stdout, stderr *os.File) int {
 	c := &command{
 		name: args[0],
-		options: Options{
-			Env:      Environment(),
-			Files:    Files{},
+		options: guest.Options{
+			Env:      guest.Environment(),
+			Files:    guest.Files{},
 			Stdout:   stdout,
 			Stderr:   stderr,
-			Terminal: TerminalOf(stdout),
-			Progress: func(step string) { writeProgress(stderr, step) },
+			Terminal: guest.TerminalOf(stdout),
+			Progress: func(step string) { fmt.Fprintln(stderr, "guest:", step) },
 		},
 	}
 	flags := c.flags()
@@ -67,8 +69,8 @@ func Main(ctx context.Context, args []string, stdout, stderr *os.File) int {
 	var err error
 	switch {
 	case c.prepare:
-		if privilege.TryNamespaces() != nil || Needed(ctx) {
-			_, err = Prepare(ctx, c.options.Kernel, c.options.Progress)
+		if privilege.TryNamespaces() != nil || guest.Needed(ctx) {
+			_, err = guest.Prepare(ctx, c.options.Kernel, c.options.Progress)
 		}
 	case len(c.packages) > 0:
 		status, err = c.runTests(ctx, flags.Args())
@@ -120,7 +122,8 @@ func (c *command) flags() *flag.FlagSet {
 
 	addPackage := func(s string) error {
 		looksLikePath := filepath.IsAbs(s) || strings.HasPrefix(s, ".")
-		if isDir(s) && !looksLikePath {
+		info, err := os.Stat(s)
+		if err == nil && info.IsDir() && !looksLikePath {
 			s = "./" + s // otherwise go takes it for an import path
 		}
 		c.packages = append(c.packages, s)
@@ -130,7 +133,7 @@ func (c *command) flags() *flag.FlagSet {
 		"`PACKAGE` directory whose tests to build and run in the guest (repeatable; all run in one guest)", addPackage)
 
 	flags.StringVar(&o.Dir, "C", "", "working `directory` of the program in the guest")
-	flags.StringVar(&o.Kernel, "kernel", DefaultKernel,
+	flags.StringVar(&o.Kernel, "kernel", guest.DefaultKernel,
 		"`series` of the kernel, 5.10, 6.1 or 6.12, or a release of Debian, such as 6.1.0-59")
 	flags.IntVar(&o.Memory, "memory", 0, "memory of the guest in `MiB` (default 2048)")
 	flags.IntVar(&o.CPUs, "cpus", 0, "`number` of CPUs of the guest (default 2)")
@@ -147,7 +150,7 @@ func (c *command) flags() *flag.FlagSet {
 // runProgram runs one program, and returns its exit status.
 func (c *command) runProgram(ctx context.Context, name string, args []string) (int, error) {
 	o := c.options
-	path, err := lookProgram(name)
+	path, err := guest.LookProgram(name)
 	onHost := err == nil && isFile(path)
 	if onHost {
 		if err := o.Files.AddProgram(path); err != nil {
@@ -156,7 +159,7 @@ func (c *command) runProgram(ctx context.Context, name string, args []string) (i
 		name = path
 	}
 	o.Args = append([]string{name}, args...)
-	result, err := Run(ctx, o)
+	result, err := guest.Run(ctx, o)
 	endedAbnormally := result.Problem != "" || result.TimedOut || result.Signal != 0
 	if endedAbnormally {
 		fmt.Fprintf(o.Stderr, "%s: %s: %s\n", c.name, name, result)
@@ -174,11 +177,11 @@ func (c *command) runTests(ctx context.Context, flags []string) (status int, err
 	}
 	defer os.RemoveAll(dir)
 
-	var steps []Step
+	var steps []guest.Step
 	for i, pkg := range c.packages {
 		buildDir := filepath.Join(dir, strconv.Itoa(i))
-		step, err := TestStep(ctx, o.Progress, o.Files, pkg, buildDir, flags)
-		if errors.Is(err, ErrNoTests) {
+		step, err := guesttest.Step(ctx, o.Progress, o.Files, pkg, buildDir, flags)
+		if errors.Is(err, guesttest.ErrNoTests) {
 			fmt.Fprintf(o.Stdout, "?   \t%s\t[no test files]\n", pkg)
 			continue
 		}
@@ -188,8 +191,8 @@ func (c *command) runTests(ctx context.Context, flags []string) (status int, err
 		steps = append(steps, step)
 	}
 
-	o.OnStart = func(s Step) { fmt.Fprintln(o.Stdout, "=== guest", s.Name) }
-	o.OnResult = func(r Result) {
+	o.OnStart = func(s guest.Step) { fmt.Fprintln(o.Stdout, "=== guest", s.Name) }
+	o.OnResult = func(r guest.Result) {
 		if r.ExitStatus() == 0 {
 			fmt.Fprintf(o.Stdout, "ok  \t%s\t%.3fs\n", r.Name, r.Took.Seconds())
 			return
@@ -198,7 +201,12 @@ func (c *command) runTests(ctx context.Context, flags []string) (status int, err
 		fmt.Fprintf(o.Stdout, "FAIL\t%s\t%.3fs\t%s\n", r.Name, r.Took.Seconds(), r)
 	}
 	if len(steps) > 0 {
-		_, err = RunAll(ctx, o, steps)
+		_, err = guest.RunAll(ctx, o, steps)
 	}
 	return status, err
+}
+
+func isFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
 }
