@@ -44,6 +44,6 @@
 // # Inside a Runner
 //
 // One goroutine, the loop, owns the scheduler, which holds each target's state and decides when its next check is
-// due. Most checks run in their own goroutines. On Linux, the loop handles plain TCP connect checks itself, through
+// due. Most checks run in their own goroutines. The loop handles plain TCP connect checks itself, through
 // an epoll-based connector that needs less CPU time.
 package healthcheck

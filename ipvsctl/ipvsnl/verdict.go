@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"syscall"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
@@ -80,7 +82,7 @@ func (e *kernelError) Unwrap() []error { return []error{e.meaning, e.cause} }
 // newKernelError combines a verdict of the kernel with its meaning. The detail may be empty.
 func newKernelError(meaning, cause error, detail string) error {
 	errno := errnoOf(cause)
-	text := fmt.Sprintf("%v (%s)", meaning, errnoName(errno))
+	text := fmt.Sprintf("%v (%s)", meaning, unix.ErrnoName(errno))
 	if detail != "" {
 		text += ": " + detail
 	}

@@ -3,8 +3,7 @@
 //
 //	speaker := vrrp.NewSpeaker(vrrpsock.Network{}, onTransition, nil)
 //
-// Opening a socket requires CAP_NET_RAW. The package compiles on other systems, but opening a socket there fails with
-// [errors.ErrUnsupported].
+// Opening a socket requires CAP_NET_RAW.
 //
 // # Sockets
 //

@@ -31,7 +31,7 @@ const cacheVersion = "v2"
 const qemuProgram = "qemu-system-x86_64"
 
 // supported is true if the VM can run the programs of this machine.
-const supported = runtime.GOOS == "linux" && runtime.GOARCH == "amd64"
+const supported = runtime.GOARCH == "amd64"
 
 // ErrUnprepared means that something the VM needs is missing and couldn't be installed. The first line of the message
 // says what, and further lines give the details. [Remedy] returns a command to suggest.

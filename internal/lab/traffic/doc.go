@@ -11,6 +11,4 @@
 //
 // To measure what an event costs, call [Client.Mark] just before it to start a named phase. [Client.Stop] then
 // returns a [Report] for each stream and phase.
-//
-// Client and Responder are available only on Linux.
 package traffic

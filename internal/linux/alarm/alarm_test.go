@@ -30,7 +30,7 @@ func TestSleepIgnoresAnEarlierExpiry(t *testing.T) {
 	timer := Kernel()
 	defer timer.Stop()
 	timer.Set(time.Now())
-	for runtime.GOOS == "linux" && len(timer.C()) == 0 { // a timer of the runtime keeps no expiry
+	for len(timer.C()) == 0 {
 		runtime.Gosched()
 	}
 	began := time.Now()

@@ -9,5 +9,5 @@ const AllInterfaces = 0
 type Address struct {
 	Index  int
 	Prefix netip.Prefix
-	Flags  uint8 // such as unix.IFA_F_TENTATIVE; Linux only
+	Flags  uint8 // such as unix.IFA_F_TENTATIVE
 }

@@ -29,7 +29,7 @@ func Whole[T any](ctx context.Context, read func() (T, error)) (T, error) {
 		if err == nil {
 			return all, nil
 		}
-		// The netlink library's error for an interrupted list exists only on Linux, but it matches EINTR.
+		// The netlink library's error for an interrupted list matches EINTR.
 		interrupted := errors.Is(err, ErrInterrupted) || errors.Is(err, syscall.EINTR)
 		if !interrupted {
 			return none, err

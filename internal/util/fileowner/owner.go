@@ -1,6 +1,4 @@
-//go:build unix
-
-// Package fileowner finds out who owns a file. It lets the public packages build on systems without owners too.
+// Package fileowner finds out who owns a file.
 package fileowner
 
 import (

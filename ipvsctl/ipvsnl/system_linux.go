@@ -1,8 +1,0 @@
-package ipvsnl
-
-import "golang.org/x/sys/unix"
-
-var (
-	write     = unix.Write
-	errnoName = unix.ErrnoName
-)
