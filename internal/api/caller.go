@@ -8,6 +8,8 @@ import (
 	"os/user"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 // Caller is the sender of a request on the Unix socket, as identified by the kernel.
@@ -79,4 +81,25 @@ func loginOf(pid int) (uint32, bool) {
 	const unset = 1<<32 - 1
 	known := err == nil && uid != unset
 	return uint32(uid), known
+}
+
+// peerOf identifies the process at the other end of a Unix socket.
+func peerOf(conn net.Conn) (pid int, uid uint32, known bool) {
+	c, ok := conn.(*net.UnixConn)
+	if !ok {
+		return 0, 0, false
+	}
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return 0, 0, false
+	}
+	_ = raw.Control(func(fd uintptr) { // after an error, the process stays unknown
+		peer, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+		if err == nil {
+			pid = int(peer.Pid)
+			uid = peer.Uid
+			known = true
+		}
+	})
+	return pid, uid, known
 }

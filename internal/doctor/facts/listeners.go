@@ -2,6 +2,7 @@ package facts
 
 import (
 	"bufio"
+	"context"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
@@ -13,6 +14,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/haldir-lb/haldir/internal/linux/nldump"
 )
 
 // waitingState maps a protocol to the state code that its server sockets have in /proc/net: listening for TCP, and
@@ -140,4 +143,13 @@ func parseSocketAddress(text string) (netip.AddrPort, error) {
 	}
 	addr, _ := netip.AddrFromSlice(words)
 	return netip.AddrPortFrom(addr.Unmap(), uint16(number)), nil
+}
+
+// listeningTCP gets the listening TCP sockets over netlink. That's cheaper than reading /proc/net/tcp, which also makes
+// the kernel walk its connection table, whose size grows with the host's memory.
+func listeningTCP() ([]socket, error) {
+	return nldump.TCPSockets(context.Background(), nldump.Listening, func(s nldump.Socket) (socket, bool) {
+		inode := strconv.FormatUint(uint64(s.Inode), 10)
+		return socket{at: s.Local, inode: inode, onlyIPv6: s.OnlyIPv6 && s.Local.Addr().IsUnspecified()}, true
+	})
 }

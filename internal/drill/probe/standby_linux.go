@@ -3,10 +3,28 @@ package probe
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"sync"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
+
+// Standby maps the VIPs that this machine may take over to their interfaces. It is empty unless the machine is a node.
+type Standby map[netip.Addr]string
+
+// StandbyOf returns the Standby of the node with this status.
+func StandbyOf(s api.Status) Standby {
+	all := make(Standby)
+	for _, r := range s.Routers {
+		for _, a := range r.Addresses {
+			if prefix, err := netip.ParsePrefix(a.Address); err == nil {
+				all[prefix.Addr()] = a.Interface
+			}
+		}
+	}
+	return all
+}
 
 // accept makes the kernel accept packets from the VIPs even while this machine holds them, because real servers might
 // answer clients directly from these addresses. It returns a function that restores the kernel parameters.
