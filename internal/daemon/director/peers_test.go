@@ -14,7 +14,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
@@ -72,7 +71,7 @@ func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 	d.health.verdicts[configtest.Web1] = healthcheck.Verdict{Status: healthcheck.Up}
 	d.health.verdicts[configtest.Web2] = healthcheck.Verdict{Status: healthcheck.Down, Reason: "timeout"}
 	vip := configtest.VIP.Prefix.Addr()
-	d.roles.claims[vip] = status.Claim{MAC: "02:00:00:00:00:09", At: noon.Add(-5 * time.Second)}
+	d.roles.claims[vip] = nodeview.Claim{MAC: "02:00:00:00:00:09", At: noon.Add(-5 * time.Second)}
 	sendPeriodicMessage(d, noon)
 
 	inbox := peermsg.NewInbox("another")
@@ -114,7 +113,7 @@ func TestWhatHasNotChangedIsToldSeldom(t *testing.T) {
 	d.roles.byName["edge"] = desired.Role{State: vrrp.Master, Since: noon.Add(-time.Hour)}
 	for i := range 100 { // more than fit into one page
 		address := netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
-		d.roles.claims[address] = status.Claim{MAC: "02:00:00:00:00:09", At: noon.Add(-time.Minute)}
+		d.roles.claims[address] = nodeview.Claim{MAC: "02:00:00:00:00:09", At: noon.Add(-time.Minute)}
 	}
 	const allPages, onePage = true, false
 	now := noon

@@ -3,7 +3,7 @@
 // The director fills in [Inputs] with this node's own state and with the other nodes' status messages and adverts.
 // [Inputs.Facts] combines them into [Facts], which has a [Router] for each [[vrrp]] block, and within that a [Member]
 // for each node. All of this is pure computation. The status, the log, metrics, hooks, planned handovers and package
-// elections all work from the same Facts, and package pairverdict turns them into sentences.
+// elections all work from the same Facts, and package pairverdict turns them into a verdict.
 //
 // # Why a node can't take over
 //

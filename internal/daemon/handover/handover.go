@@ -12,7 +12,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -206,7 +205,7 @@ func (p *Procedures) readBack(
 			heardSuccessor := r.Heard != nil && r.Heard.From == role.Master
 			if r.Name == v.Name && heardSuccessor {
 				h.Node = s.nodeAt(v, role.Master)
-				h.To = status.AddressText(role.Master)
+				h.To = api.AddressText(role.Master)
 				h.Priority = r.Heard.Priority
 				h.Age = api.MillisecondsOf(r.Heard.Age)
 			}

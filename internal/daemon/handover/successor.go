@@ -10,7 +10,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
-	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
@@ -90,7 +89,7 @@ func (j judge) checkGiving(v config.VRRP, nodes ...string) api.Handover {
 		}
 		onlyLacks := len(objections.Lacks()) == len(objections)
 		refusal.NeedsForce = refusal.NeedsForce || onlyLacks
-		why := pairverdict.Objection(objections[0])
+		why := eligibility.Objection(objections[0])
 		all = append(all, fmt.Sprintf("%s cannot take over: %s", name, why))
 	}
 	refusal.Problem = strings.Join(all, "; ") + remedy
@@ -107,7 +106,7 @@ func (j judge) checkTaking(v config.VRRP) api.Handover {
 	if len(losses) == 0 {
 		return api.Handover{Router: v.Name}
 	}
-	problem := fmt.Sprintf("%s cannot take over: %s", j.Config.Node, pairverdict.Objection(losses[0]))
+	problem := fmt.Sprintf("%s cannot take over: %s", j.Config.Node, eligibility.Objection(losses[0]))
 	return api.Handover{Router: v.Name, Problem: problem, NeedsForce: true}
 }
 

@@ -66,7 +66,7 @@ func (o Offer) state() api.PairState {
 
 // Line returns the block's line in the verdict.
 func (o Offer) Line() string {
-	addresses := list(o.Addresses)
+	addresses := phrase.Few(o.Addresses)
 	switch {
 	case o.Well():
 		return fmt.Sprintf("OK: %s offers %s to the routers.", o.Node, addresses)

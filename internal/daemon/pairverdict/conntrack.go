@@ -9,7 +9,7 @@ import (
 // full table drops can cause any state, so the line mentions the table, and the remedy is to enlarge it. The original
 // remedy is only kept for an outage, as a second step.
 func (f facts) withConntrack(state api.PairState, line, remedy string) (string, string) {
-	nodes := list(f.fullConntrack())
+	nodes := phrase.Few(f.fullConntrack())
 	if nodes == "" {
 		return line, remedy
 	}

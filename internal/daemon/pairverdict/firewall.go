@@ -3,6 +3,7 @@ package pairverdict
 import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -44,10 +45,10 @@ func (f facts) droppingFirewalls() string {
 			all = append(all, "the firewall on "+nodes[0].Name+" drops "+what)
 		} else if len(nodes) > 1 {
 			names := slicesx.Map(nodes, func(n eligibility.Node) string { return n.Name })
-			all = append(all, "the firewalls on "+list(names)+" drop "+what)
+			all = append(all, "the firewalls on "+phrase.Few(names)+" drop "+what)
 		}
 	}
 	add("VRRP adverts (IP protocol 112)", func(n eligibility.Node) bool { return n.DropsReceived })
 	add("outgoing VRRP adverts (IP protocol 112)", func(n eligibility.Node) bool { return n.DropsSent })
-	return join(all)
+	return phrase.And(all)
 }

@@ -36,7 +36,7 @@ func TestRemedyNamesAMoveOnlyIfTheOtherNodeIsBetter(t *testing.T) {
 			master: member{Lack: dead},
 			tooOld: true,
 			want: "run haldir failover --force on a if b can serve even though " +
-				Objection(hindrance.Of(hindrance.TooOld)),
+				eligibility.Objection(hindrance.Of(hindrance.TooOld)),
 		},
 		"a maintenance": {
 			master:      member{Lack: dead},
@@ -56,12 +56,5 @@ func TestRemedyNamesAMoveOnlyIfTheOtherNodeIsBetter(t *testing.T) {
 		if got := f.move(eligibility.Router{Members: []member{master, backup}}); got != test.want {
 			t.Errorf("%s: %q, want %q", name, got, test.want)
 		}
-	}
-}
-
-func TestObjectionIsASentence(t *testing.T) {
-	h := hindrance.Of(hindrance.LastResort, "process nginx").Described("process nginx down")
-	if got, want := Objection(h), "process nginx is down"; got != want {
-		t.Errorf("got %q, want %q", got, want)
 	}
 }

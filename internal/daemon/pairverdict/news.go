@@ -24,7 +24,7 @@ type News struct {
 func NewsOf(changed, unchanged []Part, pair api.PairState, since time.Time) *News {
 	names := func(parts []Part, state api.PairState) string {
 		inState := slicesx.Filter(parts, func(p Part) bool { return p.State == state })
-		return list(slicesx.Map(inState, func(p Part) string { return p.Name }))
+		return phrase.Few(slicesx.Map(inState, func(p Part) string { return p.Name }))
 	}
 	worst := slices.MaxFunc(changed, func(a, b Part) int {
 		return compareFindings(finding{state: a.State, cause: a.Cause}, finding{state: b.State, cause: b.Cause})

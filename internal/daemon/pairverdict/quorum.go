@@ -6,6 +6,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -38,7 +39,7 @@ func (f facts) quorumLine(services []string) string {
 		case len(services):
 			return "; clients go to " + goTo
 		}
-		return fmt.Sprintf("; clients of %s go to %s", list(of), goTo)
+		return fmt.Sprintf("; clients of %s go to %s", phrase.Few(of), goTo)
 	}
 	sorry := "their sorry servers"
 	if len(slices.Compact(sorryServers)) == 1 {
@@ -55,5 +56,5 @@ func (f facts) quorumLine(services []string) string {
 		finding = "are known to work"
 	}
 	return fmt.Sprintf("Not served: too few real servers of %s %s%s%s.",
-		list(services), finding, clients(inPanic, "the failed servers"), clients(withSorry, sorry))
+		phrase.Few(services), finding, clients(inPanic, "the failed servers"), clients(withSorry, sorry))
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -25,7 +26,7 @@ func repairOf(r eligibility.Router, member eligibility.Member, n eligibility.Nod
 		// Changing the name on that node alone would make the configs differ. The check knows the template that fits both.
 		const advice = "if the name is wrong, run haldir check --director on %s (which has %s) to see what to write " +
 			"instead; otherwise set up %s"
-		return fmt.Sprintf(advice, member.Node, list(member.Interfaces), member.Ineligible.Subjects.First()), false
+		return fmt.Sprintf(advice, member.Node, phrase.Few(member.Interfaces), member.Ineligible.Subjects.First()), false
 	}
 	if step := repairResource(member); step != "" {
 		return step, false
@@ -39,10 +40,10 @@ func repairOf(r eligibility.Router, member eligibility.Member, n eligibility.Nod
 	}
 	if lacksNothing(member) && keptOutByOperator(r, member) {
 		return fmt.Sprintf("unless you took %s out of service on purpose, find out why %s there%s",
-			member.Node, phraseOf(member.Ineligible), details), false
+			member.Node, eligibility.Clause(member.Ineligible), details), false
 	}
 	cause := cmp.Or(member.Lack, member.MissingAddress, member.Ineligible)
-	what := cmp.Or(phraseOf(cause), "it is not taking part in the election")
+	what := cmp.Or(eligibility.Clause(cause), "it is not taking part in the election")
 	return fmt.Sprintf("fix the problem on %s: %s%s", member.Node, what, details), false
 }
 
@@ -96,7 +97,7 @@ func startServers(r eligibility.Router, member eligibility.Member) string {
 		checksLeadership := slices.Contains(leaderPaths, path.Base(t.Subject))
 		replica = replica || checksLeadership
 	}
-	step := verb + join(servers) + " on " + member.Node
+	step := verb + phrase.And(servers) + " on " + member.Node
 	switch {
 	case replica && !member.Master && !member.Leader:
 		return "if " + member.Node + " is a replica, add leader = true to the tracker; otherwise " + step

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -137,7 +137,7 @@ func (t *Table) OtherKey(now time.Time) (name, remedy string) {
 			return p.Node, "copy pair.key from " + p.Node + " to this node"
 		default: // nothing shows that the sender belongs to the pair
 			return p.Node, fmt.Sprintf("if %s is %s, give both nodes the same pair.key; otherwise stop haldir there",
-				status.AddressText(p.From), p.Node)
+				api.AddressText(p.From), p.Node)
 		}
 	}
 	return "", ""

@@ -16,8 +16,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
-	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
-	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
@@ -256,8 +254,8 @@ func (r *Reloader) activate(
 		if fromOwnFiles {
 			s.fileTexts = next.Config.Texts
 		}
-		result.Until = status.OptionalTime(s.Until)
-		result.RolledBack = status.OptionalTime(s.RolledBack)
+		result.Until = api.OptionalTime(s.Until)
+		result.RolledBack = api.OptionalTime(s.RolledBack)
 	})
 	onlyThisNode := request.Change == nil && !before.WaitsOnPair()
 	if onlyThisNode && before.Config.Digest() != next.Config.Digest() {
@@ -366,7 +364,7 @@ func worseThanMaster(facts eligibility.Facts, r eligibility.Router) map[string]s
 	for _, member := range r.Members {
 		if losses := facts.Losses(r, master, member); len(losses) > 0 {
 			all[member.Node] = fmt.Sprintf("clients are worse off if %s takes over: %s",
-				member.Node, pairverdict.Objection(losses[0]))
+				member.Node, eligibility.Objection(losses[0]))
 		}
 	}
 	return all

@@ -38,7 +38,7 @@ const (
 func (v *View) director(p peermsg.Peer) api.DirectorStatus {
 	out := api.DirectorStatus{
 		Node:        p.Node,
-		Address:     AddressText(p.From),
+		Address:     api.AddressText(p.From),
 		Interface:   p.Interface,
 		Age:         api.Since(p.Last, v.Now),
 		Silent:      p.Silent(v.Now),
@@ -174,7 +174,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 		if d.Silent {
 			// Without a pair key, adverts without messages aren't a problem, because keepalived might have replaced
 			// haldir on that node.
-			isItsAddress := func(a netip.Addr) bool { return AddressText(a) == d.Address }
+			isItsAddress := func(a netip.Addr) bool { return api.AddressText(a) == d.Address }
 			senders := slices.Collect(maps.Values(v.AdvertSenders))
 			advertises := slices.ContainsFunc(senders, isItsAddress)
 			longSilent := d.Age.Duration() > startupGrace
@@ -193,7 +193,7 @@ func (v *View) peerProblems(addf func(string, ...any), directors []api.DirectorS
 			addf("the nodes at %s and %s are both called %s: node names must be unique", other, d.Address, d.Node)
 		}
 		holders := slicesx.Filter(trusted, func(p peermsg.Peer) bool { return p.Node == d.Node })
-		sameAddress := func(p peermsg.Peer) bool { return AddressText(p.From) == d.Address }
+		sameAddress := func(p peermsg.Peer) bool { return api.AddressText(p.From) == d.Address }
 		onlyUsesName := len(holders) > 0 && !slices.ContainsFunc(holders, sameAddress)
 		if d.Node == v.Config.Node || onlyUsesName {
 			continue

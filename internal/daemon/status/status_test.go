@@ -16,6 +16,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peermsg"
@@ -385,7 +386,7 @@ func TestStatusNamesEveryProblem(t *testing.T) {
 func TestClaimFromBeforeTheTakeoverIsNoProblem(t *testing.T) {
 	v := healthyView()
 	v.Speaker.Value.Routers[0].Since = noon.Add(-2 * time.Second)
-	v.Claims = map[netip.Addr]Claim{
+	v.Claims = map[netip.Addr]nodeview.Claim{
 		configtest.VIP.Prefix.Addr(): {MAC: "02:00:00:00:00:09", At: noon.Add(-1500 * time.Millisecond)},
 	}
 	s := v.Status()

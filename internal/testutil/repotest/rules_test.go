@@ -69,6 +69,25 @@ func TestDomainPackagesDoNotImportOneAnother(t *testing.T) {
 	}
 }
 
+// The packages that report the node's state depend on those that decide it, never the other way around.
+func TestDecisionsDoNotImportReports(t *testing.T) {
+	reports := []string{
+		"internal/daemon/alertlog", "internal/daemon/notify", "internal/daemon/pairverdict", "internal/daemon/status",
+		"internal/daemon/verdictwatch",
+	}
+	for _, f := range tree(t) {
+		isComponent := strings.HasPrefix(f.dir, "internal/daemon/") && f.dir != "internal/daemon/director"
+		if f.test || !isComponent || under(f.dir, reports...) {
+			continue
+		}
+		for _, p := range f.imports() {
+			if to := strings.TrimPrefix(p, module+"/"); under(to, reports...) {
+				t.Errorf("%s imports %s, which reports: move what it needs to a lower package", f.name, to)
+			}
+		}
+	}
+}
+
 // TestClockIsReadInLoopsOnly checks that pure functions get the time as an argument. Only loops read the clock.
 func TestClockIsReadInLoopsOnly(t *testing.T) {
 	loops := map[string]bool{
