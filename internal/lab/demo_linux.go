@@ -45,7 +45,8 @@ func Demo(ctx context.Context, o DemoOptions) (err error) {
 	if tooFewDirectors || tooFewServers || o.Spec.Client.UDP == 0 {
 		return errors.New("the demo needs two nodes, two real servers and UDP requests")
 	}
-	playCtx, cancel := context.WithTimeoutCause(ctx, DemoTimeout, fmt.Errorf("the demo didn't finish within %v", DemoTimeout))
+	tooSlow := fmt.Errorf("the demo didn't finish within %v", DemoTimeout)
+	playCtx, cancel := context.WithTimeoutCause(ctx, DemoTimeout, tooSlow)
 	defer cancel()
 
 	d := &demo{out: o.Out}

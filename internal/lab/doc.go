@@ -1,5 +1,5 @@
 // Package lab runs a whole Haldir cluster on one machine, so that you can break it and measure what a client
-// notices. The haldir lab commands and many end-to-end tests are built on it. It needs Linux and root.
+// notices. The haldir lab commands and the tests in test/stories are built on it. It needs Linux and root.
 //
 // Each machine is a [Node] with its own network namespace. A Linux bridge, the switch, connects the directors, the
 // real servers and a router, and the client sits behind that router. In this package, "node" means any of these
@@ -31,7 +31,7 @@
 //
 // # Related packages
 //
-// Package [github.com/haldir-lb/haldir/internal/lab/traffic] implements the client and the responders that answer it. Every
-// forwarding mode except [ForwardNone] needs the ip_vs module. If your kernel lacks it, package
+// Package [github.com/haldir-lb/haldir/internal/lab/traffic] implements the client and the responders that answer it.
+// Every forwarding mode except [ForwardNone] needs the ip_vs module. If your kernel lacks it, package
 // [github.com/haldir-lb/haldir/internal/lab/guest] can run your program in a test VM that has it.
 package lab

@@ -177,9 +177,9 @@ func (w *ARPWatch) recordClaim(mac net.HardwareAddr, isAnswer bool) {
 
 // nodeOf returns the name of the node with this MAC, or "".
 func nodeOf(c *lab.Cluster, mac net.HardwareAddr) string {
-	for _, n := range slices.Concat(c.Nodes(lab.KindClient), c.Nodes(lab.KindRouter), c.Nodes(lab.KindDirector), c.Nodes(lab.KindReal)) {
-		if bytes.Equal(n.MAC, mac) {
-			return n.Name
+	for _, place := range c.Spec.Layout() {
+		if bytes.Equal(c.Node(place.Name).MAC, mac) {
+			return place.Name
 		}
 	}
 	return ""
