@@ -39,14 +39,14 @@ jobs:
             run: make test-packages
           - name: acceptance
             run: make tools-all test-dr-row
-          - name: long-cmd
-            run: make --assume-old=test test-all PACKAGES=./cmd/...
+          - name: long-e2e
+            run: make --assume-old=test test-all PACKAGES=./test/e2e
           - name: long-stories
-            run: make --assume-old=test test-all PACKAGES=./lab
-          - name: long-lab
-            run: make --assume-old=test test-all PACKAGES="$(go list ./lab/... | grep /lab/ | xargs)"
+            run: make --assume-old=test test-all PACKAGES=./test/stories
+          - name: long-suites
+            run: make --assume-old=test test-all PACKAGES="$(go list ./test/... | grep -Ev '/(e2e|stories)$' | xargs)"
           - name: long-others
-            run: make --assume-old=test test-all PACKAGES="$(go list ./... | grep -Ev '/haldir/(cmd|lab)(/|$)' | xargs)"
+            run: make --assume-old=test test-all PACKAGES="$(go list ./... | grep -v /haldir/test/ | xargs)"
     runs-on: ubuntu-24.04
     timeout-minutes: 40
     # The tests install Debian's packages, need root for network namespaces, and load modules of the runner's kernel.
