@@ -227,6 +227,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		case rep := <-r.results:
 			verdicts := sched.finish(time.Now(), rep.entry, rep.run, rep.result, rep.took)
 			r.publish(verdicts)
+			r.follow(ctx, rep.entry, rep.result.Watch)
 		case fn := <-r.queries:
 			r.applySet(sched) // the result must include the last Set
 			fn(sched)

@@ -6,8 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -40,6 +43,8 @@ type Process struct {
 	Root string `json:"root,omitempty"`
 }
 
+const procRoot = "/proc"
+
 // commLimit is the length to which the kernel cuts a name.
 const commLimit = 15
 
@@ -47,7 +52,7 @@ func (p Process) checker() (healthcheck.Checker, error) {
 	if p.Name == "" || strings.ContainsAny(p.Name, "/\x00") {
 		return nil, fmt.Errorf("process %q: not the name of a program", p.Name)
 	}
-	p.Root = cmp.Or(p.Root, "/proc")
+	p.Root = cmp.Or(p.Root, procRoot)
 	p.AtLeast = max(p.AtLeast, 1)
 	c := &processCheck{Process: p}
 	return c.check, nil
@@ -56,88 +61,137 @@ func (p Process) checker() (healthcheck.Checker, error) {
 // processCheck searches all processes only if one of those that it has found does not match any more.
 type processCheck struct {
 	Process
-	found atomic.Pointer[[]string] // the IDs of AtLeast processes; nil before the first pass
+	found atomic.Pointer[processes] // nil before the first pass
+}
+
+// processes holds the IDs of the AtLeast processes that a check has found. It's a healthcheck.Watch.
+type processes struct{ pids []int }
+
+// maxWatched limits the descriptors that one tracker keeps open. Only the regular checks notice that any further
+// processes have exited.
+const maxWatched = 64
+
+// Wait returns nil as soon as one of the processes has exited.
+func (p *processes) Wait(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watched := p.pids[:min(len(p.pids), maxWatched)]
+	ended := make(chan error, len(watched))
+	for _, pid := range watched {
+		go func() { ended <- awaitExit(ctx, pid) }()
+	}
+	return <-ended
 }
 
 func (p *processCheck) check(ctx context.Context, _ time.Time, _ healthcheck.Target) healthcheck.Result {
 	found := p.found.Load()
-	if found != nil && p.allMatch(*found) {
-		return running(*found)
+	if found != nil && !slices.ContainsFunc(found.pids, func(pid int) bool { return !p.matches(pid) }) {
+		return p.running(found)
 	}
-	return p.search(ctx)
-}
-
-// allMatch reports whether all these processes match and are alive.
-func (p Process) allMatch(pids []string) bool {
-	for _, pid := range pids {
-		if !p.matches(filepath.Join(p.Root, pid)) {
-			return false
-		}
-	}
-	return true
-}
-
-// running returns the result of a check that has found these processes.
-func running(pids []string) healthcheck.Result {
-	return healthcheck.Result{
-		Outcome: healthcheck.Pass,
-		Reason:  ReasonRunning,
-		Detail:  "pid " + pids[len(pids)-1],
-	}
-}
-
-// search looks through all processes until it has found enough that match.
-func (p *processCheck) search(ctx context.Context) healthcheck.Result {
-	folder, err := os.Open(p.Root)
+	pids, err := p.search(ctx)
 	if err != nil {
 		return inconclusive(err)
 	}
-	defer func() { _ = folder.Close() }()
-	names, err := folder.Readdirnames(-1)
-	if err != nil {
-		return inconclusive(err)
+	if len(pids) == p.AtLeast {
+		found = &processes{pids}
+		p.found.Store(found)
+		return p.running(found)
 	}
-	var found []string
-	for _, name := range names {
-		isPID := name != "" && name[0] >= '1' && name[0] <= '9'
-		if !isPID {
-			continue
-		}
-		if ctx.Err() != nil {
-			return inconclusive(errors.New("the list of processes could not be read in time"))
-		}
-		if p.matches(filepath.Join(p.Root, name)) {
-			found = append(found, name)
-		}
-		if len(found) == p.AtLeast {
-			p.found.Store(&found)
-			return running(found)
-		}
-	}
-	detail := fmt.Sprintf("%d of %d", len(found), p.AtLeast)
+	detail := fmt.Sprintf("%d of %d", len(pids), p.AtLeast)
 	if p.SeesOnlyContainer() {
 		detail += "; " + OnlyContainer
 	}
 	return healthcheck.Result{Outcome: healthcheck.Fail, Reason: ReasonNotRunning, Detail: detail}
 }
 
+// running returns the result of a check that has found these processes.
+func (p Process) running(found *processes) healthcheck.Result {
+	result := healthcheck.Result{
+		Outcome: healthcheck.Pass,
+		Reason:  ReasonRunning,
+		Detail:  "pid " + strconv.Itoa(found.pids[len(found.pids)-1]),
+	}
+	if p.Root == procRoot {
+		result.Watch = found
+	}
+	return result
+}
+
+// search returns the IDs of up to AtLeast matching processes. It prefers the oldest, which are the least likely to be a
+// server's short-lived children.
+//
+// A check often runs because a reload has just ended a process, and its successor may be turning into a daemon: the one
+// in our list forks and exits before we look at it. So if there are too few, search looks at any newer processes too.
+func (p Process) search(ctx context.Context) (found []int, err error) {
+	const passes = 3 // a daemon may fork twice
+	seen := make(map[string]bool)
+	started := make(map[int]uint64)
+	for pass, news := 0, true; pass < passes && news && len(started) < p.AtLeast; pass++ {
+		names, err := listDirectory(p.Root)
+		if err != nil {
+			return nil, err
+		}
+		news = false
+		for _, name := range names {
+			pid, err := strconv.Atoi(name)
+			if err != nil || seen[name] {
+				continue
+			}
+			seen[name], news = true, true
+			if ctx.Err() != nil && len(started) >= p.AtLeast {
+				break
+			}
+			if ctx.Err() != nil {
+				return nil, errors.New("the list of processes could not be read in time")
+			}
+			if at, matches := p.startOfMatch(pid); matches {
+				started[pid] = at
+			}
+		}
+	}
+	found = slices.SortedFunc(maps.Keys(started), func(a, b int) int {
+		return cmp.Or(cmp.Compare(started[a], started[b]), cmp.Compare(a, b))
+	})
+	return found[:min(len(found), p.AtLeast)], nil
+}
+
+// listDirectory returns the names in a directory, without the cost of sorting them.
+func listDirectory(path string) ([]string, error) {
+	dir, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = dir.Close() }()
+	return dir.Readdirnames(-1)
+}
+
 // SeesOnlyContainer reports whether haldir is the first process of a container.
 func (p Process) SeesOnlyContainer() bool {
-	initName, _ := os.ReadFile(filepath.Join(cmp.Or(p.Root, "/proc"), "1", "comm"))
+	initName, _ := os.ReadFile(filepath.Join(cmp.Or(p.Root, procRoot), "1", "comm"))
 	return string(initName) == "haldir\n"
 }
 
-// matches reports whether the process in this directory of /proc matches and is alive.
-func (p Process) matches(folder string) bool {
+// matches reports whether a process matches and is alive.
+func (p Process) matches(pid int) bool {
+	_, matches := p.startOfMatch(pid)
+	return matches
+}
+
+// startOfMatch is like matches, but also returns when the process started, in clock ticks since the boot.
+func (p Process) startOfMatch(pid int) (started uint64, matches bool) {
+	folder := filepath.Join(p.Root, strconv.Itoa(pid))
 	comm, commErr := readProc(filepath.Join(folder, "comm"))
 	line, lineErr := readProc(filepath.Join(folder, "cmdline"))
 	if commErr != nil || lineErr != nil {
-		return false // the process has ended
+		return 0, false // the process has ended
 	}
 	commandLine := strings.TrimRight(string(line), "\x00")
 	words := strings.Split(commandLine, "\x00")
 	kernelName := string(bytes.TrimRight(comm, "\n"))
-	return p.nameMatches(kernelName, words) && p.argumentsMatch(words[1:]) && alive(folder)
+	if !p.nameMatches(kernelName, words) || !p.argumentsMatch(words[1:]) {
+		return 0, false
+	}
+	return startOf(folder)
 }
 
 // nameMatches reports whether a process with this name in the kernel and this command line runs the program.
@@ -163,24 +217,24 @@ func (p Process) argumentsMatch(arguments []string) bool {
 	return strings.Contains(all, " "+p.Arguments+" ")
 }
 
-// alive reports whether the process in this directory of /proc is no zombie, and has not just ended.
-func alive(folder string) bool {
+// startOf returns when the process in this directory of /proc started. alive is false if it's a zombie, or has just
+// ended.
+func startOf(folder string) (started uint64, alive bool) {
 	// The file begins with "pid (name) state", and the name may contain parentheses.
 	stat, _ := readProc(filepath.Join(folder, "stat"))
 	nameEnd := bytes.LastIndexByte(stat, ')')
-	if nameEnd < 0 {
-		return false
-	}
-	rest, ok := bytes.CutPrefix(stat[nameEnd:], []byte(") "))
-	if !ok || len(rest) == 0 {
-		return false
-	}
+	fields := strings.Fields(string(stat[nameEnd+1:]))
 	const (
-		zombie = 'Z'
-		dead   = 'X'
+		zombie, dead = "Z", "X"
+		startTimeAt  = 19 // counted from the state
 	)
-	state := rest[0]
-	return state != zombie && state != dead
+	if nameEnd < 0 || len(fields) == 0 || fields[0] == zombie || fields[0] == dead {
+		return 0, false
+	}
+	if len(fields) > startTimeAt {
+		started, _ = strconv.ParseUint(fields[startTimeAt], 10, 64)
+	}
+	return started, true
 }
 
 // readProc reads a file of /proc with three system calls. os.ReadFile needs ten.
