@@ -13,6 +13,7 @@ type Preemption struct {
 	LastResort      bool          `json:"last_resort,omitempty"`
 	DelayAfterStall bool          `json:"delay_after_stall,omitempty"`
 	ReclaimBelow    uint8         `json:"reclaim_below,omitempty"`
+	SkipSkew        bool          `json:"skip_skew,omitempty"`
 }
 
 // SetPreemption copies each field of p to the field with the same name in c.
@@ -22,6 +23,7 @@ func (c *RouterConfig) SetPreemption(p Preemption) {
 	c.LastResort = p.LastResort
 	c.DelayAfterStall = p.DelayAfterStall
 	c.ReclaimBelow = p.ReclaimBelow
+	c.SkipSkew = p.SkipSkew
 }
 
 // SetPreemption changes one router's preemption settings, with the same effect as calling Set with those values. It

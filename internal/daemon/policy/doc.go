@@ -5,7 +5,8 @@
 // the handling of systemd units, the status and haldir check rely on the same function, so they all agree.
 //
 // The policy never delays the takeover from a master that has gone silent or resigned. The speaker (package vrrp)
-// handles that on its own. It also carries out preemptions and runs their timers, following Decision.Params.
+// handles that on its own. It also carries out preemptions and runs their timers, following Decision.Params. The
+// policy can only make such a takeover faster, by letting a pair's only backup skip the skew time after a fault.
 //
 // # Why a node didn't take over
 //
