@@ -106,6 +106,7 @@ func (t Tracker) Factor() track.Factor {
 		Weight:         t.Weight,
 		NumberFromFile: t.Kind == TrackNumber,
 		Server:         t.OfServer(),
+		Process:        t.Kind == TrackProcess,
 		SetByOperator:  t.Kind == TrackFile || t.Kind == TrackNumber,
 	}
 }

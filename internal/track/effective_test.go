@@ -420,3 +420,24 @@ func TestWhyIneligibleNamesKindAndTrackers(t *testing.T) {
 		}
 	}
 }
+
+func TestDeadServerIsNamedOnce(t *testing.T) {
+	for _, lastResort := range []bool{false, true} {
+		for _, c := range []struct {
+			process, port Status
+			want          []string
+		}{
+			{Down, Up, []string{"process haproxy"}},
+			{Down, Down, []string{"process haproxy"}},
+			{Up, Down, []string{"haproxy"}},
+		} {
+			p := Effective(150, []Factor{
+				{Name: "haproxy", Status: c.port, Server: true, LastResort: lastResort},
+				{Name: "process haproxy", Status: c.process, Server: true, Process: true, LastResort: lastResort},
+			}, EffectivePriority{}, waitIsOver)
+			if !slices.Equal(p.Ineligible.Subjects.All(), c.want) || !slices.Equal(p.DownServers.Subjects.All(), c.want) {
+				t.Errorf("with %+v, got %+v and %+v", c, p.Ineligible, p.DownServers)
+			}
+		}
+	}
+}

@@ -67,6 +67,8 @@ type Factor struct {
 	// Server is true if the tracker shows whether a server on this host answers clients. NeverUp is true if the tracker
 	// has never been up on this host.
 	Server, NeverUp bool
+	// Process is true if the tracker looks for a server's process.
+	Process bool
 	// Misdirected is true if the server listens for clients, but not where the tracker asks.
 	Misdirected bool
 	// NotLeader is true if the tracker is down only because another node is the leader, or none is. That is no fault.
@@ -269,14 +271,14 @@ func (p EffectivePriority) whyIneligible(factors []Factor, late bool) hindrance.
 	}
 	switch {
 	case slices.ContainsFunc(factors, failing):
-		trackers := namesOf(factors, failing)
+		trackers := causesOf(factors, failing)
 		return hindrance.Of(hindrance.Tracker, trackers...).Described(p.Why)
 	case p.Waiting:
 		return hindrance.Of(hindrance.Starting, namesOf(factors, awaited)...)
 	case p.NotLeader:
 		return hindrance.Of(hindrance.NotLeader)
 	case p.LastResort && p.Why != "":
-		trackers := namesOf(factors, Factor.MakesLastResort)
+		trackers := causesOf(factors, Factor.MakesLastResort)
 		return hindrance.Of(hindrance.LastResort, trackers...).Described(p.Why)
 	}
 	return hindrance.Hindrance{}
@@ -286,7 +288,7 @@ func (p EffectivePriority) whyIneligible(factors []Factor, late bool) hindrance.
 func serversDown(factors []Factor) hindrance.Hindrance {
 	down := func(f Factor) bool { return f.Server && f.faulty() }
 	wasUp := func(f Factor) bool { return down(f) && !f.NeverUp }
-	names := namesOf(factors, down)
+	names := causesOf(factors, down)
 	switch {
 	case len(names) == 0:
 		return hindrance.Hindrance{}
@@ -294,6 +296,13 @@ func serversDown(factors []Factor) hindrance.Hindrance {
 		return hindrance.Of(hindrance.ServerDown, names...)
 	}
 	return hindrance.Of(hindrance.ServerNeverUp, names...)
+}
+
+// causesOf is namesOf for trackers that are down. While a process is gone, it leaves out the checks of this host's
+// servers, which most likely fail for that reason. The cause then reads the same before and after they notice.
+func causesOf(factors []Factor, down func(Factor) bool) []string {
+	processGone := slices.ContainsFunc(factors, func(f Factor) bool { return f.Process && down(f) })
+	return namesOf(factors, func(f Factor) bool { return down(f) && (f.Process || !f.Server || !processGone) })
 }
 
 // namesOf returns the names of the factors that match.
