@@ -377,7 +377,7 @@ func TestListenMakesItsFolderAndRestrictsTheSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := info.Mode(), fs.ModeSocket|0o660; got != want {
+	if got, want := info.Mode(), fs.ModeSocket|0o600; got != want {
 		t.Errorf("mode of the socket %v, want %v", got, want)
 	}
 }

@@ -18,8 +18,6 @@ type operator struct {
 	err error
 }
 
-func (o operator) Readers(context.Context) (string, error) { return "", o.err }
-
 func (o operator) Failover(_ context.Context, r FailoverRequest) (FailoverResult, error) {
 	return FailoverResult{Refused: fmt.Sprint(r.Routers)}, o.err
 }

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -14,32 +13,22 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-type sharedNode struct {
-	backend
-	group string
-}
-
-func (s sharedNode) Readers(context.Context) (string, error) { return s.group, nil }
-
-// A member of the group that may read cannot change anything.
-func TestReadersCannotOrder(t *testing.T) {
+func TestOnlyRootCanOrder(t *testing.T) {
 	tests := []struct {
-		method, path, user, group string
-		want                      int
+		method, path, user string
+		want               int
 	}{
-		{"GET", "status", "monitor", "monitoring", http.StatusOK},
-		{"POST", "reload", "monitor", "monitoring", http.StatusForbidden},
-		{"POST", "reload", "", "monitoring", http.StatusForbidden},
-		{"POST", "reload", "monitor", "", http.StatusOK},
-		{"POST", "reload", userName(0), "monitoring", http.StatusOK},
+		{"GET", "status", "monitor", http.StatusOK},
+		{"POST", "reload", "monitor", http.StatusForbidden},
+		{"POST", "reload", "", http.StatusForbidden},
+		{"POST", "reload", userName(0), http.StatusOK},
 	}
 	for _, c := range tests {
 		request := httptest.NewRequest(c.method, "/"+Version+"/"+c.path, nil)
 		ctx := WithCaller(t.Context(), func() Caller { return Caller{User: c.user} })
 		request = request.WithContext(ctx)
 		answer := httptest.NewRecorder()
-		b := sharedNode{nodeBackend("lvs1"), c.group}
-		handler := authorize(b, routes(b, discardLogger()))
+		handler := authorize(routes(nodeBackend("lvs1"), discardLogger()))
 		handler.ServeHTTP(answer, request)
 		if answer.Code != c.want {
 			t.Errorf("%+v: status %d, %s", c, answer.Code, answer.Body)
@@ -59,20 +48,22 @@ func TestShareSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	for name, want := range map[string]string{"nogroup": group.Gid, "": "0"} {
-		if err := Share(path, name); err != nil {
-			t.Fatal(err)
-		}
+	wantAccess := func(when, gid string, mode os.FileMode) {
+		t.Helper()
 		info, err := os.Stat(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		stat := info.Sys().(*syscall.Stat_t)
-		if got := fmt.Sprint(stat.Gid); got != want {
-			t.Errorf("shared with %q, the socket has group %s, want %s", name, got, want)
+		testenv.Must(t, err)
+		got := fmt.Sprint(info.Sys().(*syscall.Stat_t).Gid)
+		if got != gid || info.Mode().Perm() != mode {
+			t.Errorf("%s, the socket has group %s and mode %v, want %s and %v", when, got, info.Mode(), gid, mode)
 		}
 	}
+	wantAccess("at first", "0", 0o600)
+	testenv.Must(t, Share(path, "nogroup"))
+	wantAccess("while it's shared", group.Gid, 0o660)
 	if err := Share(path, "no-such-group"); err == nil {
 		t.Error("shared with a group that does not exist")
 	}
+	wantAccess("after an error", group.Gid, 0o600)
+	testenv.Must(t, Share(path, ""))
+	wantAccess("without a group", "0", 0o600)
 }

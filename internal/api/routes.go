@@ -87,19 +87,12 @@ func routes(backend Backend, log *slog.Logger) http.Handler {
 	return a
 }
 
-// authorize refuses changes by users who may only read. Root and the user of this process may do everything.
-func authorize(backend Backend, next http.Handler) http.Handler {
+// authorize refuses changes by anyone but root and the user of this process. Others may only read.
+func authorize(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		user := CallerOf(r.Context()).User
-		if r.Method != http.MethodGet && !isPrivileged(user) {
-			group, err := backend.Readers(r.Context())
-			readOnly := err != nil || group != "" // if the group is unknown, refuse
-			if readOnly {
-				reason := fmt.Sprintf("members of the group %s can only read%s",
-					group, phrase.Remedy("run this as root"))
-				refuse(w, http.StatusForbidden, reason)
-				return
-			}
+		if r.Method != http.MethodGet && !isPrivileged(CallerOf(r.Context()).User) {
+			refuse(w, http.StatusForbidden, "users other than root can only read"+phrase.Remedy("run this as root"))
+			return
 		}
 		next.ServeHTTP(w, r)
 	})

@@ -25,9 +25,6 @@ type Backend interface {
 	Reload(ctx context.Context) (ReloadResult, error)
 	// Events returns the selected events.
 	Events(ctx context.Context, request EventsRequest) (EventsResult, error)
-	// Readers returns the group whose members may read but change nothing, or an empty string if everyone who can
-	// connect may do both.
-	Readers(ctx context.Context) (group string, err error)
 	// Reconfigure is Reload with options.
 	Reconfigure(ctx context.Context, request ReconfigureRequest) (ReloadResult, error)
 	// Confirm keeps a change that would otherwise be undone.
@@ -77,7 +74,13 @@ const (
 	dialTimeout = time.Second
 )
 
-// Listen opens the Unix socket of the API, readable and writable by its owner and group. It replaces an
+// The modes of the API socket.
+const (
+	ownerOnly     fs.FileMode = 0o600
+	ownerAndGroup fs.FileMode = 0o660
+)
+
+// Listen opens the Unix socket of the API, which only its owner can connect to. It replaces an
 // abandoned socket file. A socket in use, or any other kind of file, is an error.
 func Listen(path string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -90,28 +93,35 @@ func Listen(path string) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("opening the API socket: %w", err)
 	}
-	if err := os.Chmod(path, 0o660); err != nil {
+	if err := os.Chmod(path, ownerOnly); err != nil {
 		err = fmt.Errorf("restricting the API socket: %w", err)
 		return nil, errors.Join(err, listener.Close())
 	}
 	return listener, nil
 }
 
-// Share lets the members of a group connect to the API socket. The previous group loses that access. An empty name
-// means the group of this process.
+// Share lets the members of a group connect to the API socket. The previous group loses that access. With an empty
+// name, or after an error, only the owner can connect.
 func Share(path, group string) error {
-	gid := os.Getegid()
-	if group != "" {
-		found, err := user.LookupGroup(group)
-		if err != nil {
-			return err
-		}
-		if gid, err = strconv.Atoi(found.Gid); err != nil {
-			return err
-		}
+	if err := os.Chmod(path, ownerOnly); err != nil {
+		return err
 	}
 	const sameOwner = -1
-	return os.Chown(path, sameOwner, gid)
+	if group == "" {
+		return os.Chown(path, sameOwner, os.Getegid())
+	}
+	found, err := user.LookupGroup(group)
+	if err != nil {
+		return err
+	}
+	gid, err := strconv.Atoi(found.Gid)
+	if err != nil {
+		return err
+	}
+	if err := os.Chown(path, sameOwner, gid); err != nil {
+		return err
+	}
+	return os.Chmod(path, ownerAndGroup)
 }
 
 // removeAbandoned removes an abandoned socket file.
@@ -141,7 +151,7 @@ func removeAbandoned(path string) error {
 
 // Serve answers requests on listener until ctx ends.
 func Serve(ctx context.Context, listener net.Listener, backend Backend, log *slog.Logger) error {
-	handler := authorize(backend, routes(backend, log))
+	handler := authorize(routes(backend, log))
 	return serveOn(ctx, listener, handler, log)
 }
 

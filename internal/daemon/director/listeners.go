@@ -79,7 +79,6 @@ type apiSocket struct {
 	configured string // the path that the config asks for
 	path       string // the path that the listener reports; empty until the socket is open
 	group      string // the group whose members may read the status; empty if there is none
-	readers    string // the last group that was given access, or empty
 }
 
 // pathOf returns where the API socket belongs under config c: at api.socket if that's set, and otherwise in the run
@@ -117,9 +116,6 @@ func (s *apiSocket) setGroup(group string) {
 		s.env.Log.Error("cannot share the API socket; only root can read the status", "group", group, "error", err)
 	}
 	s.group = group
-	if group != "" {
-		s.readers = group
-	}
 }
 
 // restore reopens the API socket if its file has been deleted. Otherwise commands would report that haldir isn't

@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -48,7 +47,7 @@ func TestGroupReadsTheStatus(t *testing.T) {
 		reader := api.NewPartner("lvs1", "", func(ctx context.Context) (net.Conn, error) {
 			return bubbled.Dial(ctx, "", bubbled.own)
 		})
-		wantAccess := func(group, readers string) {
+		wantAccess := func(group string, mode fs.FileMode) {
 			t.Helper()
 			want := fmt.Sprint(os.Getegid())
 			if found, err := user.LookupGroup(group); err == nil {
@@ -60,23 +59,22 @@ func TestGroupReadsTheStatus(t *testing.T) {
 			}
 			stat := info.Sys().(*syscall.Stat_t)
 			got := fmt.Sprint(stat.Gid)
-			if got != want || info.Mode().Perm() != 0o660 {
-				t.Errorf("group %q: the socket has group %s and mode %v, want %s and 660",
-					group, got, info.Mode(), want)
+			if got != want || info.Mode().Perm() != mode {
+				t.Errorf("group %q: the socket has group %s and mode %v, want %s and %v",
+					group, got, info.Mode(), want, mode)
 			}
 			if status, err := reader.Status(t.Context()); err != nil || status.Node != "lvs1" {
 				t.Errorf("group %q: reading the status of %q: %v", group, status.Node, err)
 			}
 			_, err = reader.Failback(t.Context())
-			refusal := "group " + readers + " can only read"
-			if !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), refusal) {
+			if !errors.Is(err, fs.ErrPermission) {
 				t.Errorf("group %q: an order: %v, want it refused", group, err)
 			}
 		}
-		wantAccess("nogroup", "nogroup")
+		wantAccess("nogroup", 0o660)
 		n.reload(configWithGroup("daemon"))
-		wantAccess("daemon", "daemon")
+		wantAccess("daemon", 0o660)
 		n.reload(configWithGroup(""))
-		wantAccess("", "daemon") // its members may still be connected
+		wantAccess("", 0o600) // its members may still be connected
 	})
 }
