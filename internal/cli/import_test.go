@@ -1,10 +1,13 @@
 package cli_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // TestImport translates the files of a pair and runs haldir check on the result.
@@ -49,6 +52,22 @@ func TestImport(t *testing.T) {
 		status := run(args, &out, &report)
 		if status != test.status || !strings.Contains(report.String(), test.says) {
 			t.Errorf("%v: status %d, %s", test.args, status, &report)
+		}
+	}
+}
+
+func TestImportHidesItsResultFromOtherUsers(t *testing.T) {
+	const conf = "../../internal/config/keepalived/testdata/cases/haproxy-killall/keepalived.conf"
+	for before, want := range map[os.FileMode]os.FileMode{0o644: 0o600, 0o666: 0o600, 0o640: 0o640} {
+		out, err := os.Create(filepath.Join(t.TempDir(), "haldir.toml"))
+		testenv.Must(t, err)
+		testenv.Must(t, out.Chmod(before))
+		var report strings.Builder
+		status := run([]string{"import", "keepalived", conf}, out, &report)
+		info, err := out.Stat()
+		testenv.Must(t, errors.Join(err, out.Close()))
+		if status != exitDone || info.Size() == 0 || info.Mode() != want {
+			t.Errorf("%v became %v, want %v; status %d\n%s", before, info.Mode(), want, status, &report)
 		}
 	}
 }

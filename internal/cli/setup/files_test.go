@@ -73,3 +73,18 @@ func TestFailedWriteLeavesNoKey(t *testing.T) {
 		t.Errorf("error %v, key %q, config %q", err, read(KeyPath(path)), read(path))
 	}
 }
+
+func TestOtherUsersCannotReadTheConfig(t *testing.T) {
+	fresh := filepath.Join(t.TempDir(), "haldir.toml")
+	example := filepath.Join(t.TempDir(), "haldir.toml")
+	write(t, example, testenv.Page(t, "etc/haldir.toml"))
+	for _, path := range []string{fresh, example} {
+		_, err := Write(path, "new")
+		testenv.Must(t, err)
+		info, err := os.Stat(path)
+		testenv.Must(t, err)
+		if info.Mode().Perm() != 0o600 {
+			t.Errorf("%s has mode %v", path, info.Mode())
+		}
+	}
+}
