@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/script"
@@ -18,6 +19,9 @@ import (
 // Exec runs a program and passes if its exit status is 0. The program gets the target's address and port in the
 // environment variables HALDIR_ADDRESS and HALDIR_PORT, unless the address is unspecified. At the timeout the program's
 // whole process group is killed.
+//
+// A program that users other than root can modify runs as nobody instead of root. It may not work without privileges,
+// so its failures are inconclusive until it has passed that way once.
 type Exec struct {
 	// Command is the absolute path of the program, and its arguments. No shell is involved.
 	Command []string `json:"command,omitempty"`
@@ -38,11 +42,43 @@ func (s Exec) checker() (Checker, error) {
 	case strings.ContainsAny(s.User, ":\x00\n"):
 		return nil, fmt.Errorf("user %q: not a user's name", shorten(s.User))
 	}
-	s.User = cmp.Or(s.User, "nobody")
-	return s.run, nil
+	s.User = cmp.Or(s.User, unprivilegedUser)
+	return (&execChecker{Exec: s}).check, nil
 }
 
-func (s Exec) run(ctx context.Context, _ time.Time, t Target) Result {
+const unprivilegedUser = "nobody"
+
+// execChecker is shared by all targets with the same options.
+type execChecker struct {
+	Exec
+	worksWithoutRoot atomic.Bool // it has passed as unprivilegedUser
+}
+
+func (c *execChecker) check(ctx context.Context, _ time.Time, t Target) Result {
+	refusesUnsafe := t.OnlyIfSafe || t.AsRootOnlyIfSafe
+	if refusesUnsafe || !script.IsRoot(c.User) {
+		return c.run(ctx, t)
+	}
+	unsafe := script.SafeCommand(c.Command, c.User)
+	if !errors.Is(unsafe, script.ErrUnsafe) {
+		return c.run(ctx, t)
+	}
+
+	unprivileged := c.Exec
+	unprivileged.User = unprivilegedUser
+	r := unprivileged.run(ctx, t)
+	switch {
+	case r.Outcome == Pass:
+		c.worksWithoutRoot.Store(true)
+	case !c.worksWithoutRoot.Load():
+		output := r.Output
+		r = cannotCheck(fmt.Errorf("fails without root: %w", unsafe))
+		r.Output = output
+	}
+	return r
+}
+
+func (s Exec) run(ctx context.Context, t Target) Result {
 	var env []string
 	if address := t.Address.Addr(); !address.IsUnspecified() {
 		port := strconv.Itoa(int(t.Address.Port()))

@@ -140,7 +140,6 @@ func TestOnlyIfSafeRunsNoProgramThatOthersCanChange(t *testing.T) {
 	check, err := Exec{Command: []string{program}, User: "root"}.checker()
 	testenv.Must(t, err)
 
-	wantResult(t, check(t.Context(), time.Now(), Target{}), Pass, ReasonAnswered, "")
 	got := check(t.Context(), time.Now(), Target{OnlyIfSafe: true})
 	wantResult(t, got, Inconclusive, ReasonCannot, "users other than root can modify it")
 }
@@ -158,4 +157,33 @@ func TestAsRootOnlyIfSafeRefusesOnlyRoot(t *testing.T) {
 	}
 	wantResult(t, runAs("nobody"), Fail, ReasonExit, "exit status 1")
 	wantResult(t, runAs("root"), Inconclusive, ReasonCannot, "users other than root can modify it")
+}
+
+func TestProgramThatOthersCanChangeDoesNotRunAsRoot(t *testing.T) {
+	testenv.Root(t)
+	program := filepath.Join(t.TempDir(), "check")
+	testenv.Must(t, os.Chmod(filepath.Dir(filepath.Dir(program)), 0o755))
+	testenv.Must(t, os.WriteFile(program, nil, 0o755))
+	testenv.Must(t, os.Chown(program, 1, 1))
+	commands := [][]string{
+		{program},
+		{"/bin/sh", program},
+		{"/bin/sh", "-c", "case a in b) exec /missing;; a) exec " + program + ` "$@";; esac`, "sh"},
+	}
+	for _, command := range commands {
+		check, err := Exec{Command: command, User: "root"}.checker()
+		testenv.Must(t, err)
+		run := func(text string) Result {
+			testenv.Must(t, os.WriteFile(program, []byte("#!/bin/sh\n"+text), 0o755))
+			return check(t.Context(), time.Now(), Target{})
+		}
+		// A script that needs root must not empty the pool, but one that doesn't must still find a dead server.
+		wantResult(t, run(`[ "$(id -u)" = 0 ]`), Inconclusive, ReasonCannot, "fails without root")
+		wantResult(t, run("id -un"), Pass, ReasonAnswered, "nobody")
+		wantResult(t, run("exit 1"), Fail, ReasonExit, "exit status 1")
+	}
+
+	safe, err := Exec{Command: []string{"/bin/sh", "-c", "exec /usr/bin/env id -un"}, User: "root"}.checker()
+	testenv.Must(t, err)
+	wantResult(t, safe(t.Context(), time.Now(), Target{}), Pass, ReasonAnswered, "root")
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/util/fileowner"
+	"github.com/haldir-lb/haldir/internal/util/lazyregexp"
 )
 
 // ErrUnsafe means that users other than root could replace a program. It is wrapped in other errors.
@@ -66,10 +67,15 @@ func SafeCommand(args []string, user string) error {
 	if !slices.Contains(interpreters, name) {
 		return nil
 	}
-	for _, arg := range args[1:] {
+	if name == "env" && len(args) > 1 {
+		if program, found := inPath(args[1]); found {
+			return SafeCommand(slices.Concat([]string{program}, args[2:]), user)
+		}
+	}
+	for i, arg := range args[1:] {
 		shortOptions := strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "--")
 		if shortOptions && strings.HasSuffix(arg, "c") {
-			return nil // the next argument is the text of the script
+			return safeExecs(strings.Join(args[i+2:], "\n"), user) // the next argument is the text of the script
 		}
 		if !filepath.IsAbs(arg) {
 			continue
@@ -78,6 +84,40 @@ func SafeCommand(args []string, user string) error {
 		isScript := err == nil && info.Mode().IsRegular()
 		if isScript {
 			_, _, err := resolve(arg) // fails if the script is unsafe
+			return err
+		}
+	}
+	return nil
+}
+
+// inPath returns the file that env runs for a program name without a directory.
+func inPath(name string) (program string, found bool) {
+	if strings.Contains(name, "/") {
+		return "", false
+	}
+	for _, dir := range filepath.SplitList(strings.TrimPrefix(pathVariable, "PATH=")) {
+		program = filepath.Join(dir, name)
+		if info, err := os.Stat(program); err == nil && info.Mode().IsRegular() {
+			return program, true
+		}
+	}
+	return "", false
+}
+
+var (
+	execCommand = lazyregexp.New(`\bexec +((?:'[^']*'|[^';&|\n])+)`)
+	shellWord   = lazyregexp.New(`'[^']*'|\S+`)
+)
+
+// safeExecs checks the commands that follow exec in the text of a shell script, which is how an imported config runs a
+// different script on each node. A missing program is no error, because it may be meant for another node.
+func safeExecs(text, user string) error {
+	for _, match := range execCommand().FindAllStringSubmatch(text, -1) {
+		words := shellWord().FindAllString(match[1], -1)
+		for i, word := range words {
+			words[i] = strings.Trim(word, "'")
+		}
+		if err := SafeCommand(words, user); errors.Is(err, ErrUnsafe) {
 			return err
 		}
 	}

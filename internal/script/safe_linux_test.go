@@ -124,6 +124,10 @@ func TestSafeCommand(t *testing.T) {
 		{"root", []string{"/bin/cat", script}, false},
 		{"root", []string{"/bin/sh", "-c", "script", "/tmp", "/dev/null", script + "/none"}, false},
 		{"nobody", []string{script}, true},
+		{"root", []string{"/usr/bin/env", "sh", script}, true},
+		{"root", []string{"/bin/sh", "-c", "case a in b) exec /none;; a) exec '" + script + "' x;; esac"}, true},
+		{"root", []string{"/bin/sh", "-c", "exec /bin/sh " + script}, true},
+		{"root", []string{"/bin/sh", "-c", "exec >" + script + "; exec /bin/cat " + script}, false},
 	}
 	for _, test := range tests {
 		err := SafeCommand(test.args, test.user)

@@ -69,11 +69,11 @@ func TestUnsafeScriptStopsAndUnsafeCheckIsReported(t *testing.T) {
 	`, script, check))
 	m.startAsMaster()
 
-	for _, program := range []string{script, check} {
-		testenv.Must(t, os.Chown(program, nobodyID, nobodyID))
+	for _, name := range []string{script, check, check + ".ran", folder} {
+		testenv.Must(t, os.Chown(name, nobodyID, nobodyID))
 	}
 	m.awaitMaster(func(s api.Status) bool {
-		return hasProblem(s, "not started: "+script) && hasProblem(s, "unsafe program as root: "+check)
+		return hasProblem(s, "not started: "+folder) && hasProblem(s, "as nobody instead of root: "+folder)
 	})
 	testenv.Must(t, os.Remove(script+".ran"))
 	for range 3 {

@@ -1,6 +1,8 @@
 package load
 
 import (
+	"errors"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/script"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -149,7 +152,10 @@ func (l *loader) warnExec(c *table, exec healthcheck.Exec) {
 		return
 	}
 	program, _, _ := strings.Cut(exec.Command[0], " ")
-	err := l.opt.Program([]string{program}, exec.User)
+	err := l.opt.Program(slices.Concat([]string{program}, exec.Command[1:]), exec.User)
+	if errors.Is(err, script.ErrUnsafe) && exec.User == "root" {
+		err = fmt.Errorf("%w, so it runs as nobody instead of root", err)
+	}
 	if err == nil {
 		err = l.opt.Runnable(program, exec.User)
 	}

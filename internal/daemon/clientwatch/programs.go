@@ -12,7 +12,7 @@ import (
 // UnsafePrograms reports the check and tracker programs that haldir runs even though a user other than root can modify
 // them. Refusing to run them would empty a pool or hide a server's death. Each field is nil if there's no such program.
 type UnsafePrograms struct {
-	Check  error // the first unsafe exec check that runs as root
+	Check  error // the first unsafe exec check whose user is root; the checker runs it as nobody
 	Script error // the first unsafe tracker script that doesn't run as root; the checker refuses those that do
 }
 
