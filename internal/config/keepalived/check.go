@@ -261,7 +261,7 @@ func (t *translator) udp(c *statement, b *block) {
 // misc translates a MISC_CHECK, which runs a program. It returns false if keepalived ignores the check.
 func (t *translator) misc(c *statement, b *block) bool {
 	line := c.get("misc_path")
-	words := line.command()
+	words := t.commandOf(line)
 	if len(words) == 0 {
 		t.notes.todo(c.Place, c.name, "has no misc_path, so keepalived ignores it")
 		return false

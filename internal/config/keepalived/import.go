@@ -182,7 +182,8 @@ var inQuotes = lazyregexp.New(`"[^"]*"|'[^']*'`)
 // isTemplate reports whether a line has {{ or {% outside of quotes.
 func isTemplate(text string) bool {
 	afterBrace := false
-	for _, w := range split(text) {
+	tokens, _ := split(text)
+	for _, w := range tokens {
 		isBrace := w.brace && w.text == "{"
 		isPercent := strings.HasPrefix(w.text, "%")
 		if afterBrace && (isBrace || isPercent) {

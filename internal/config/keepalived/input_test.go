@@ -497,12 +497,12 @@ func TestEscapesInQuotes(t *testing.T) {
 		`"a\tb"`:      "a\tb",
 		`"\101\1012"`: "AA2",
 		`"\x41\x4g"`:  "A\x04g",
-		`"\777"`:      "777",
+		`"\777"`:      "\xff",
 		`"\xg"`:       "xg",
 		`"\ä\""`:      `ä"`,
 	}
 	for text, want := range tests {
-		got := command([]string{text})
+		got, _ := command(text)
 		if len(got) != 1 || got[0] != want {
 			t.Errorf("%s gives %q, want %q", text, got, want)
 		}

@@ -32,7 +32,7 @@ func ImportIPVS(name string, table io.Reader) (*Result, error) {
 	var firstNameErr error // of the first line with a name instead of a number
 	for i, text := range lines {
 		at := Place{name, i + 1}
-		words := command([]string{uncomment(text)})
+		words, _ := command(uncomment(text)) // parseIPVSLine reports a word that makes no sense
 		if len(words) > 0 && strings.HasSuffix(words[0], "ipvsadm") {
 			words = words[1:]
 		}

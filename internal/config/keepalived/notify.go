@@ -39,7 +39,7 @@ func (t *translator) hooks(at Place, b *block, head string, all ...hook) {
 	table := newBlock(at, head)
 	user := ""
 	for _, h := range all {
-		words := command([]string{h.line.arg(0)})
+		words := t.commandOf(h.line)
 		if len(words) == 0 {
 			continue
 		}

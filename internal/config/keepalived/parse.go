@@ -31,10 +31,13 @@ func parse(lines []line, ns *notes) *statement {
 	count := 0
 	var last *statement // the statement to which an opening brace belongs
 	for _, l := range lines {
-		quotes := strings.Count(l.text, `"`)
-		if quotes%2 != 0 {
+		tokens, complete := split(l.text)
+		switch {
+		case complete:
+		case len(tokens) == 0:
 			ns.todo(l.Place, l.text, "has an unpaired quotation mark, so keepalived ignores the line")
-			continue
+		default:
+			ns.todo(l.Place, l.text, "has an unpaired quotation mark, so keepalived ignores the line from there on")
 		}
 		var words []string
 		endStatement := func() {
@@ -53,7 +56,7 @@ func parse(lines []line, ns *notes) *statement {
 				top.reportUnknown(last, ns)
 			}
 		}
-		for _, t := range split(l.text) {
+		for _, t := range tokens {
 			if !t.brace {
 				words = append(words, t.text)
 				continue
@@ -174,12 +177,13 @@ func (s *statement) markAllUsed() {
 	}
 }
 
-// command returns the program and arguments that the statement names.
+// command returns the program and arguments in the first argument of the statement, or nil if they're invalid.
+// keepalived decodes the quotes and escape sequences in that argument a second time.
 func (s *statement) command() []string {
-	if s == nil {
-		return nil
+	if words, complete := command(s.arg(0)); complete {
+		return words
 	}
-	return command(s.args)
+	return nil
 }
 
 // arg returns an argument, or "".

@@ -74,6 +74,21 @@ func (t *translator) read(name string) []byte {
 // searchPath is where keepalived looks for programs without a path.
 var searchPath = []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"}
 
+// commandOf returns the command in a line, or nil if keepalived doesn't run it. The line may be nil.
+func (t *translator) commandOf(line *statement) []string {
+	if _, complete := command(line.arg(0)); !complete {
+		t.notes.todo(line.Place, line.text(),
+			"the command has an unpaired quotation mark or ends with a backslash, so keepalived ignores it")
+	}
+	takesUser := line != nil && line.name != "script" && line.name != "misc_path"
+	if line != nil && !takesUser && len(line.args) > 1 {
+		t.notes.todo(line.Place, line.text(),
+			"keepalived ignores everything after the first word, so that was left out: "+
+				"to pass arguments, put the whole command in double quotes, and import again")
+	}
+	return line.command()
+}
+
 // runnable returns a command as keepalived runs it: without a shell, except for "</path". It returns nil
 // if keepalived ignores the command because there is no such program.
 func (t *translator) runnable(line *statement, words []string, user string) []string {

@@ -215,7 +215,8 @@ func (r *reader) expandConditional(at Place, text string, depth int) error {
 
 // countBraces returns an error if a line opens more than maxDepth blocks. No keyword of keepalived is nested that deep.
 func (r *reader) countBraces(at Place, text string) error {
-	for _, t := range split(text) {
+	tokens, _ := split(text)
+	for _, t := range tokens {
 		switch {
 		case !t.brace: // an ordinary word
 		case t.text == "}":
