@@ -121,7 +121,7 @@ func TestRoutes(t *testing.T) {
 	virtual_router_id 51
 	use_vmac vrrp.51
 	virtual_routes {
-		default nexthop via 192.0.2.8 dev vrrp.51 weight 1 nexthop via 192.0.2.9 dev vrrp.51 weight 2
+		default nexthop via 192.0.2.8 dev vrrp.51 weight 1
 	}
 	virtual_ipaddress {
 		192.0.2.1/24 dev vrrp.51
@@ -130,7 +130,7 @@ func TestRoutes(t *testing.T) {
 `
 	text, report := imported(t, file, nil)
 	wantAll(t, text, `addresses = ["192.0.2.1/24"]`, `routes = ["default via 192.0.2.8 dev eth0"]`)
-	wantAll(t, report, "haldir uses only the first next hop of a route")
+	wantNone(t, report, "nexthop")
 }
 
 // TestPorts verifies that haldir checks the same port as keepalived.

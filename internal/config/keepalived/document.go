@@ -19,6 +19,7 @@ type block struct {
 	items   []*item
 	tables  []*block // its subtables
 	leftOut string   // why the table is commented out; empty if it is not
+	omitted []string // a comment for each entry that was left out of one of its lists
 }
 
 // item is a key of a table. It has one value, or a list.
@@ -70,6 +71,11 @@ func (b *block) add(at Place, key string, values ...string) {
 			it.values = append(it.values, v)
 		}
 	}
+}
+
+// omit records an entry that was left out of the list called key. The entry is in TOML syntax.
+func (b *block) omit(key, entry string) {
+	b.omitted = append(b.omitted, "Left out of "+key+", see the report: "+entry)
 }
 
 // list returns the values of a key, or nil.
@@ -199,6 +205,9 @@ func (w *document) block(top, b *block, asComment bool) {
 		}
 		commentedOut := asComment || it.leftOut != ""
 		w.line(text, commentedOut, origin)
+	}
+	for _, text := range slices.Compact(slices.Sorted(slices.Values(b.omitted))) { // each node may have the same
+		w.comment(text)
 	}
 	for _, t := range b.tables {
 		w.block(top, t, asComment)

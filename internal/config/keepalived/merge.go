@@ -294,6 +294,7 @@ func (r *router) mergeInterface(other *router) {
 // adopt adds the settings that only another node has, and reports the differences. It does not report that the other
 // node lacks a key from the list except. Nor does it report missing notifications, which mergeHooks has combined.
 func (b *block) adopt(other *block, node string, ns *notes, except ...string) {
+	b.omitted = append(b.omitted, other.omitted...)
 	for _, it := range b.items {
 		missing := other.item(it.key) == nil
 		if missing && !slices.Contains(except, it.key) {
