@@ -31,6 +31,7 @@ type item struct {
 	comment string   // written at the end of the line
 	leftOut string   // why the key is commented out; empty if it is not
 	command []string // the program of a notification
+	user    string   // the user that starts command
 }
 
 func newBlock(at Place, head string) *block { return &block{Place: at, head: head} }

@@ -410,7 +410,7 @@ func TestNothingIsDroppedInSilence(t *testing.T) {
 	}
 	// These are the default, or have no effect in these files.
 	silent := []string{
-		"global_defs script_user",
+		"global_defs script_user", "global_defs enable_script_security", "global_defs set_supplementary_groups",
 		"vrrp_instance accept", "vrrp_instance preempt", "vrrp_instance interface", "vrrp_instance virtual_router_id",
 		"vrrp_instance v3_checksum_as_v2",
 		"vrrp_sync_group global_tracking", "vrrp_sync_group sync_group_tracking_weight",

@@ -23,7 +23,7 @@ var keywords = map[string]map[string]string{
 	"global_defs": textByKeyword(map[string]string{
 		"": `script_user vrrp_version vrrp_garp_master_delay vrrp_garp_master_repeat vrrp_garp_master_refresh
 			vrrp_garp_interval vrrp_min_garp vrrp_strict lvs_sync_daemon lvs_timeouts vrrp_mcast_group4
-			vrrp_mcast_group6`,
+			vrrp_mcast_group6 enable_script_security set_supplementary_groups`,
 		aboutMail: `notification_email notification_email_from smtp_server smtp_helo_name smtp_connect_timeout
 			smtp_alert smtp_alert_vrrp smtp_alert_checker no_email_faults no_checker_emails email_faults`,
 		todo + noSNMP: `enable_snmp_vrrp enable_snmp_checker enable_snmp_rfc enable_snmp_rfcv2 enable_snmp_rfcv3
@@ -40,7 +40,7 @@ var keywords = map[string]map[string]string{
 		noSpacing:        "vrrp_gna_interval",
 		noLowerPrio:      "vrrp_lower_prio_no_advert vrrp_higher_prio_send_advert",
 		noAdverts:        "vrrp_down_timer_adverts",
-		noNeed: `router_id default_interface enable_script_security set_supplementary_groups use_symlink_paths
+		noNeed: `router_id default_interface use_symlink_paths
 			vrrp_skip_check_adv_addr vrrp_check_unicast_src vrrp_garp_extra_if vrrp_vmac_garp_intvl
 			vrrp_owner_ignore_adverts lvs_flush lvs_flush_on_stop lvs_flush_onstop dynamic_interfaces
 			reload_check_config include_check reload_time_file reload_repeat reload_file max_auto_priority

@@ -41,7 +41,7 @@ func merge(nodes []*translator, others []Source, ns *notes) []*block {
 		first.checkChangeover(r, others)
 		first.preemption(r)
 		blocks := slicesx.Map(r.perNode, func(r *router) *block { return r.block })
-		r.mergeHooks(blocks, r.nodes(), ns)
+		r.mergeHooks(blocks, r.nodes())
 		for _, other := range r.perNode[1:] {
 			r.mergeRouter(other, ns)
 		}
@@ -66,13 +66,13 @@ func mergePrograms(nodes []*translator, ns *notes) {
 				tracks := slicesx.Map(versions, func(o *group) []*tracker { return o.track })
 				g.track = mergeTrackers(tracks, names, ns)
 				blocks := slicesx.Map(versions, func(o *group) *block { return o.block })
-				g.mergeHooks(blocks, names, ns)
+				g.mergeHooks(blocks, names)
 			}
 		}
 		for _, svc := range t.services {
 			if len(nodes) > 1 && !seen[svc.key()] {
 				seen[svc.key()] = true
-				svc.mergeHooks(svc.onEachNode(nodes), names, ns)
+				svc.mergeHooks(svc.onEachNode(nodes), names)
 			}
 		}
 	}
@@ -308,6 +308,10 @@ func (b *block) adopt(other *block, node string, ns *notes, except ...string) {
 			b.items = append(b.items, it)
 			ns.differs(it.Place, it.assignment(), "exists only on %s, and now applies to all nodes", node)
 		case own.value() == it.value(): // the nodes agree
+		case it.key == "user" && own.value() == quote(rootUser): // a check mustn't gain privileges on the other node
+			own.values = it.values
+			ns.todo(it.Place, it.assignment(),
+				"is only set on %s, but now applies to all nodes: make sure that the check works without root", node)
 		case it.list:
 			b.add(it.Place, it.key, it.values...)
 			ns.differs(it.Place, it.key, "is different on %s, and now contains the values of all nodes", node)

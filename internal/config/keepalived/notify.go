@@ -34,10 +34,9 @@ func (t *translator) notify(s *statement, b *block, head string) {
 	)
 }
 
-// hooks adds a notify table, whose programs all run as one user.
+// hooks adds a notify table.
 func (t *translator) hooks(at Place, b *block, head string, all ...hook) {
 	table := newBlock(at, head)
-	user := ""
 	for _, h := range all {
 		words := t.commandOf(h.line)
 		if len(words) == 0 {
@@ -63,21 +62,16 @@ func (t *translator) hooks(at Place, b *block, head string, all ...hook) {
 				"stops keepalived, which no longer moves the addresses: to move them, use a tracker")
 		}
 
-		if user == "" {
-			user = runAs
-		}
-		if runAs != user {
-			t.notes.differs(h.line.Place, h.line.text(),
-				"runs as %s, because all programs of a notify table run as the same user", user)
-		}
 		table.Place = h.line.Place
 		program := table.set(h.line.Place, h.key, quoteList(words))
 		program.command = words
+		program.user = runAs
 	}
 	if len(table.items) == 0 {
 		return
 	}
-	table.text(table.Place, "user", user)
+	table.text(table.Place, "user", "")
+	shareUser(table)
 	timeout := table.text(table.Place, "timeout", "0s")
 	timeout.comment = "no limit, as in keepalived"
 	b.tables = append(b.tables, table)
@@ -88,7 +82,7 @@ func (t *translator) isUnknownUser(name string) bool { return t.onNode && !t.has
 
 // mergeHooks combines the notifications that the same router, group or service has on each of the nodes. Each node
 // keeps its own programs. The parameter perNode has one table for each of the nodes, which loses its notify table.
-func (b *block) mergeHooks(perNode []*block, nodes []string, ns *notes) {
+func (b *block) mergeHooks(perNode []*block, nodes []string) {
 	notifyTable := func(o *block) *block { return firstOf(o.tables, (*block).isNotifyTable) }
 	tables := slicesx.Map(perNode, notifyTable)
 	firstTable := cmp.Or(tables...) // the first that is not nil
@@ -102,13 +96,11 @@ func (b *block) mergeHooks(perNode []*block, nodes []string, ns *notes) {
 		}
 	}
 
+	shareUser(tables...)
 	merged := b.table(firstTable.Place, firstTable.head)
 	items := slicesx.Map(tables, func(t *block) []*item { return t.items })
 	for _, it := range slices.Concat(items...) {
-		if first := merged.item(it.key); first != nil {
-			if it.key == "user" && it.value() != first.value() {
-				ns.differs(it.Place, "user = "+it.value(), "the programs now run as %s on all nodes", first.value())
-			}
+		if merged.item(it.key) != nil {
 			continue
 		}
 		merged.items = append(merged.items, it)

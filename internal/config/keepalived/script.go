@@ -90,7 +90,7 @@ func (t *translator) commandOf(line *statement) []string {
 }
 
 // runnable returns a command as keepalived runs it: without a shell, except for "</path". It returns nil
-// if keepalived ignores the command because there is no such program.
+// if keepalived ignores the command because there is no such program, or because it forbids running it.
 func (t *translator) runnable(line *statement, words []string, user string) []string {
 	text := strings.Join(line.args, " ")
 	if openTest().MatchString(text) {
@@ -125,9 +125,17 @@ func (t *translator) runnable(line *statement, words []string, user string) []st
 		return nil
 	}
 	words = append([]string{program}, words[1:]...)
+	if t.isDisabled(line, program, user) {
+		return nil
+	}
 	if t.Refused != nil && isOriginal(t.Path) {
-		if err := t.Refused(words, user); err != nil {
+		err := t.Refused(words, user)
+		switch {
+		case err == nil:
+		case line.name != "misc_path":
 			t.notes.todo(line.Place, line.name, "haldir does not run it: %v", err)
+		case user == rootUser:
+			t.notes.todo(line.Place, line.name, "haldir runs it as nobody instead of root: %v", err)
 		}
 	}
 	return words
@@ -176,7 +184,7 @@ func processOf(words []string, user string) string {
 		return ""
 	}
 	tool, name := m[1], m[2]
-	if tool == "killall -0" && user != "root" {
+	if tool == "killall -0" && user != rootUser {
 		return ""
 	}
 	return name
@@ -197,37 +205,4 @@ func (t *translator) reportPidof(line *statement, words []string) {
 			return
 		}
 	}
-}
-
-// user returns the user that runs a script: the argument i of a statement, or else the user for all scripts,
-// or else keepalived_script if it exists, or else root. A group may follow the user.
-func (t *translator) user(s *statement, i int) string {
-	if s.arg(i) == "" {
-		s = t.global.get("script_user")
-		i = 0
-	}
-	if name := s.arg(i); name != "" {
-		if group := s.arg(i + 1); group != "" && group != name {
-			t.notes.todo(s.Place, group,
-				"haldir runs a program with the groups of its user: if the program needs this group, add %s to it",
-				shorten(name))
-		}
-		return name
-	}
-	const defaultUser = "keepalived_script"
-	if t.hasUser(defaultUser) {
-		return defaultUser
-	}
-	if !t.onNode {
-		t.notes.todo(Place{File: t.Name}, "script_user",
-			"is not set, so scripts run as root: "+
-				"if the nodes have a user %s, set user, because keepalived runs them as that user", defaultUser)
-	}
-	return "root"
-}
-
-func (t *translator) hasUser(name string) bool {
-	users, _ := fs.ReadFile(t.files, "etc/passwd")
-	lines := "\n" + string(users) // so that the first line begins like the others
-	return strings.Contains(lines, "\n"+name+":")
 }

@@ -455,6 +455,7 @@ func (t *translator) group(s *statement) {
 // addHooks adds the notifications of a group to those of its only member.
 func (r *router) addHooks(table *block, ns *notes) {
 	hooks := r.table(table.Place, table.head)
+	shareUser(hooks, table)
 	for _, it := range table.items {
 		existing := hooks.item(it.key)
 		switch {
