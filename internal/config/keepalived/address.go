@@ -64,9 +64,18 @@ func (t *translator) address(a *statement, r *router) []string {
 		case "peer":
 			words.next()
 			t.notes.differs(a.Place, word, "haldir does not support point-to-point addresses")
-		case "preferred_lft", "track_group":
+		case "preferred_lft":
+			if lifetime := words.next(); lifetime != "0" && p.Addr().Is6() { // keepalived ignores it for IPv4
+				t.notes.differs(a.Place, word+" "+lifetime,
+					"haldir marks every IPv6 VIP as deprecated, so the node doesn't use it for its own connections")
+			}
+		case "-nodad":
+			if p.Addr().Is6() {
+				t.notes.differs(a.Place, word, "haldir skips duplicate address detection for VIPs")
+			}
+		case "track_group":
 			words.next()
-		case "-nodad", "no_track": // nothing to translate
+		case "no_track": // see reportNoTrack
 		case "home", "mngtmpaddr", "noprefixroute", "autojoin", "use_vmac":
 			t.notes.differs(a.Place, word, "an address can have only dev, label, scope and brd")
 		default:

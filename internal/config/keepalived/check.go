@@ -80,6 +80,10 @@ func (t *translator) check(c, rs, vs *statement, port string, svc *service) []*b
 		}
 	}
 
+	t.checkSource(c, b)
+	isHTTP11 := func(line *statement) bool { return line.arg(0) == "1.1" }
+	markUsed(slicesx.Filter(c.named("http_protocol"), isHTTP11))
+
 	everyLine, every := t.checkTime("delay_loop", time.Minute, c, rs, vs)
 	every = t.clamp(everyLine, every, 100*time.Millisecond, time.Hour, time.Millisecond)
 	if retryDelay == 0 {

@@ -414,6 +414,7 @@ func TestNothingIsDroppedInSilence(t *testing.T) {
 		"vrrp_instance accept", "vrrp_instance preempt", "vrrp_instance interface", "vrrp_instance virtual_router_id",
 		"vrrp_instance v3_checksum_as_v2",
 		"vrrp_sync_group global_tracking", "vrrp_sync_group sync_group_tracking_weight",
+		"vrrp_script init_fail",
 		"url regex_options",
 		"MISC_CHECK delay_before_retry", "PING_CHECK connect_port", "vrrp_instance old_unicast_checksum",
 	}

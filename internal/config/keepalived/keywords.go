@@ -18,7 +18,8 @@ var keywords = map[string]map[string]string{
 		todo + noInstances: "instance use_pid_dir",
 		todo + noBFD:       "bfd_instance",
 		noSpacing:          "garp_group",
-		noNeed:             "track_group linkbeat_interfaces linkbeat_use_polling child_wait_time",
+		noPolling:          "linkbeat_interfaces linkbeat_use_polling",
+		noNeed:             "track_group child_wait_time",
 	}),
 	"global_defs": textByKeyword(map[string]string{
 		"": `script_user vrrp_version vrrp_garp_master_delay vrrp_garp_master_repeat vrrp_garp_master_refresh
@@ -32,29 +33,37 @@ var keywords = map[string]map[string]string{
 			stats_dump_file json_dump_file`,
 		todo + noFIFO: `notify_fifo notify_fifo_script vrrp_notify_fifo vrrp_notify_fifo_script lvs_notify_fifo
 			lvs_notify_fifo_script fifo_write_vrrp_states_on_reload vrrp_notify_priority_changes`,
-		todo + noStartup: "startup_script startup_script_timeout shutdown_script shutdown_script_timeout",
-		noDelay:          "vrrp_startup_delay vrrp_delay_after_boot",
-		noSwap:           "vrrp_no_swap checker_no_swap",
-		noRepeat:         "vrrp_garp_master_refresh_repeat",
-		noLowerGARP:      "vrrp_garp_lower_prio_delay vrrp_garp_lower_prio_repeat",
-		noSpacing:        "vrrp_gna_interval",
-		noLowerPrio:      "vrrp_lower_prio_no_advert vrrp_higher_prio_send_advert",
-		noAdverts:        "vrrp_down_timer_adverts",
-		noNeed: `router_id default_interface use_symlink_paths
-			vrrp_skip_check_adv_addr vrrp_check_unicast_src vrrp_garp_extra_if vrrp_vmac_garp_intvl
-			vrrp_owner_ignore_adverts lvs_flush lvs_flush_on_stop lvs_flush_onstop dynamic_interfaces
-			reload_check_config include_check reload_time_file reload_repeat reload_file max_auto_priority
-			min_auto_priority_delay vrrp_priority checker_priority bfd_priority
-			bfd_no_swap vrrp_cpu_affinity checker_cpu_affinity bfd_cpu_affinity vrrp_rt_priority checker_rt_priority
-			bfd_rt_priority vrrp_rlimit_rttime checker_rlimit_rttime bfd_rlimit_rttime vrrp_rlimit_rtime
-			checker_rlimit_rtime bfd_rlimit_rtime nftables nftables_priority nftables_counters nftables_ifindex
-			nftables_ipvs nftables_ipvs_priority nftables_ipvs_start_fwmark vrrp_iptables vrrp_ipsets
-			disable_local_igmp tmp_config_directory config_save_dir process_names process_name vrrp_process_name
+		todo + noStartup:  "startup_script startup_script_timeout shutdown_script shutdown_script_timeout",
+		noDelay:           "vrrp_startup_delay vrrp_delay_after_boot",
+		noSwap:            "vrrp_no_swap checker_no_swap",
+		noRepeat:          "vrrp_garp_master_refresh_repeat",
+		noLowerGARP:       "vrrp_garp_lower_prio_delay vrrp_garp_lower_prio_repeat",
+		noSpacing:         "vrrp_gna_interval",
+		noLowerPrio:       "vrrp_lower_prio_no_advert vrrp_higher_prio_send_advert",
+		noAdverts:         "vrrp_down_timer_adverts",
+		todo + noSchedule: "reload_time_file reload_repeat",
+		noReloadFile:      "reload_file",
+		noFlush:           "lvs_flush lvs_flush_on_stop lvs_flush_onstop",
+		noExtraGARP:       "vrrp_garp_extra_if vrrp_vmac_garp_intvl",
+		noOwner:           "vrrp_owner_ignore_adverts",
+		noAffinity:        "vrrp_cpu_affinity checker_cpu_affinity",
+		noUmask:           "umask",
+		noIGMP:            "disable_local_igmp",
+		noGroupMark:       "nftables_ipvs",
+		// These only concern keepalived's own processes, files, logs and firewall tables, or ask for what haldir always
+		// does, or refine a keyword that is reported.
+		noNeed: `router_id default_interface use_symlink_paths vrrp_skip_check_adv_addr vrrp_check_unicast_src
+			dynamic_interfaces reload_check_config include_check max_auto_priority min_auto_priority_delay
+			vrrp_priority checker_priority bfd_priority bfd_no_swap bfd_cpu_affinity vrrp_rt_priority
+			checker_rt_priority bfd_rt_priority vrrp_rlimit_rttime checker_rlimit_rttime bfd_rlimit_rttime
+			vrrp_rlimit_rtime checker_rlimit_rtime bfd_rlimit_rtime nftables nftables_priority nftables_counters
+			nftables_ifindex nftables_ipvs_priority nftables_ipvs_start_fwmark vrrp_iptables vrrp_ipsets
+			tmp_config_directory config_save_dir process_names process_name vrrp_process_name
 			checker_process_name lvs_process_name bfd_process_name checker_log_all_failures
 			vrrp_netlink_cmd_rcv_bufs vrrp_netlink_cmd_rcv_bufs_force vrrp_netlink_monitor_rcv_bufs
 			vrrp_netlink_monitor_rcv_bufs_force lvs_netlink_cmd_rcv_bufs lvs_netlink_cmd_rcv_bufs_force
 			lvs_netlink_monitor_rcv_bufs lvs_netlink_monitor_rcv_bufs_force process_monitor_rcv_bufs
-			process_monitor_rcv_bufs_force vrrp_rx_bufs_policy vrrp_rx_bufs_multiplier rs_init_notifies umask
+			process_monitor_rcv_bufs_force vrrp_rx_bufs_policy vrrp_rx_bufs_multiplier rs_init_notifies
 			log_unknown_vrids vmac_prefix vmac_addr_prefix random_seed data_use_instance child_wait_time
 			json_version iproute_usr_dir iproute_etc_dir`,
 	}),
@@ -81,9 +90,16 @@ var keywords = map[string]map[string]string{
 		"adverts are sent from the virtual MAC address, as the standard requires":         "vmac_xmit_base",
 		"haldir reports a second master by peer_lost in [vrrp.notify], and in its status": "notify_master_rx_lower_pri",
 		"the addresses use the MAC address of the interface":                              "use_ipvlan use_vmac_addr",
-		noNeed: `skip_check_adv_addr check_unicast_src unicast_fault_no_peer track_src_ip garp_extra_if
-			vmac_garp_intvl owner_ignore_adverts timer_expired_backup thread_timer_expired debug native_ipv6
-			linkbeat_use_polling kernel_rx_buf_size promote_secondaries no_virtual_ipaddress`,
+
+		noExtraGARP:         "garp_extra_if vmac_garp_intvl",
+		noOwner:             "owner_ignore_adverts",
+		noPolling:           "linkbeat_use_polling",
+		noSourceFault:       "track_src_ip",
+		noPromote:           "promote_secondaries",
+		todo + noPeerFault:  "unicast_fault_no_peer",
+		todo + noNativeIPv6: "native_ipv6",
+		noNeed: `skip_check_adv_addr check_unicast_src timer_expired_backup thread_timer_expired debug
+			kernel_rx_buf_size no_virtual_ipaddress`,
 	}),
 	"authentication": textByKeyword(map[string]string{"": "auth_type auth_pass"}),
 	"auth_hmac":      textByKeyword(map[string]string{"": "key active_key mode anti_replay time_window"}),
@@ -96,8 +112,8 @@ var keywords = map[string]map[string]string{
 		noStop:        "notify_deleted",
 	}),
 	"vrrp_script": textByKeyword(map[string]string{
-		"":     "script interval timeout weight rise fall user",
-		noNeed: "init_fail",
+		"":         "script interval timeout weight rise fall user",
+		noInitFail: "init_fail",
 	}),
 	"vrrp_track_process": textByKeyword(map[string]string{
 		"": "process weight quorum quorum_max delay terminate_delay fork_delay",
@@ -115,16 +131,18 @@ var keywords = map[string]map[string]string{
 		aboutMail:                  "smtp_alert",
 		"backups always check too": "ha_suspend",
 		"when haldir stops, it runs only the programs in [vrrp.notify]": "omega",
-		noNeed: "alpha flag-3 ip_family warmup snmp_name log_all_failures hashed",
+		noWarmup: "warmup",
+		noNeed:   "alpha flag-3 ip_family snmp_name log_all_failures hashed",
 	}),
 	"real_server": textByKeyword(map[string]string{
 		"": `weight uthreshold lthreshold inhibit_on_failure delay_loop connect_timeout retry delay_before_retry
 			virtualhost TCP_CHECK HTTP_GET SSL_GET SMTP_CHECK DNS_CHECK MISC_CHECK PING_CHECK UDP_CHECK notify_up
 			notify_down lvs_method`,
-		todo + noBFD: "BFD_CHECK",
-		todo + "use `haldir weight`, `drain` and `disable` instead of the file": "FILE_CHECK",
-		aboutMail: "smtp_alert",
-		noNeed:    "alpha warmup snmp_name log_all_failures",
+		todo + noBFD:       "BFD_CHECK",
+		todo + noFileCheck: "FILE_CHECK",
+		noWarmup:           "warmup",
+		aboutMail:          "smtp_alert",
+		noNeed:             "alpha snmp_name log_all_failures",
 	}),
 	"url": textByKeyword(map[string]string{
 		"":              "path status_code virtualhost regex regex_options",
@@ -164,6 +182,29 @@ const (
 	noVRF       = "haldir does not create VRFs: add the interface to the VRF in the network configuration of the host"
 	noDigest    = "haldir does not compare digests: set a text of the page instead, as in expect = { body = \"...\" }"
 	noRegexp    = "haldir supports only a regular expression in Go syntax that must match somewhere in the page"
+
+	noPolling    = "haldir doesn't poll interfaces, so it only notices a lost link if the driver reports it to the kernel"
+	noSchedule   = "haldir doesn't schedule reloads: run `haldir reload` from a systemd timer instead"
+	noReloadFile = "haldir doesn't create a file while it reloads, but `haldir reload` waits until it's done"
+	noFlush      = "haldir never flushes the IPVS table, so services that aren't in its config stay there"
+	noExtraGARP  = "to repeat announcements at your own interval, set refresh in [vrrp.garp]"
+	noOwner      = "if two nodes have priority 255, only one of them stays master"
+	noAffinity   = "haldir runs on any CPU, unless you set CPUAffinity= in a drop-in of haldir.service"
+	noUmask      = "scripts get haldir's umask, which you can set with UMask= in a drop-in of haldir.service"
+	noIGMP       = "haldir leaves net.ipv4.igmp_link_local_mcast_reports alone, so set it to 0 yourself if you need that"
+	noGroupMark  = "each address and port of a virtual_server_group is balanced separately: " +
+		"if they must share persistence, set fwmark in the service"
+	noSourceFault = "haldir doesn't track the source address of adverts"
+	noPromote     = "haldir only turns on this sysctl while it removes an address, so set it yourself if you need it"
+	noPeerFault   = "there are no peers, so keepalived stayed in the fault state, but haldir uses multicast: set peers"
+	noNativeIPv6  = "haldir takes the family from the VIPs, so it sends IPv4 adverts here"
+	noInitFail    = "when haldir starts, one success brings a tracker up, whatever rise says"
+	noWarmup      = "haldir checks right away when it starts"
+	noFileCheck   = "haldir doesn't read the file, so the server gets clients at its configured weight, " +
+		"even if the file took it out of the pool: use `haldir weight`, `drain` and `disable` instead"
+	noCheckSocket = "haldir can't set the source port or firewall mark of a check: " +
+		"make sure that the check passes without it, with `haldir check --probe`"
+	noHTTP10 = "haldir sends its checks as HTTP/1.1"
 )
 
 // listKeywords are the keywords whose block is a list, or is not translated.
@@ -175,10 +216,11 @@ var listKeywords = strings.Fields(`virtual_ipaddress virtual_ipaddress_excluded 
 // init adds the keywords of the checkers, which have most of them in common.
 func init() {
 	const common = "retry delay_before_retry delay_loop "
-	const network = "connect_ip connect_port connect_timeout "
+	const network = "connect_ip connect_port connect_timeout bindto bind_if "
 	other := map[string]string{
-		"the routes determine the source address and interface of checks": "bindto bind_if bind_port fwmark",
-		noNeed: "alpha warmup log_all_failures",
+		todo + noCheckSocket: "bind_port fwmark",
+		noWarmup:             "warmup",
+		noNeed:               "alpha log_all_failures",
 	}
 	ownKeywords := map[string]string{
 		"TCP_CHECK":  network,
@@ -195,7 +237,8 @@ func init() {
 		all := maps.Clone(other)
 		all[""] = common + own
 		if strings.HasSuffix(check, "GET") {
-			all[noNeed] += " http_protocol fast_recovery tls_compliant enable_sni"
+			all[noNeed] += " fast_recovery tls_compliant enable_sni"
+			all[noHTTP10] = "http_protocol"
 		}
 		if check == "UDP_CHECK" {
 			all["the length of the reply does not matter"] = "min_reply_length max_reply_length"

@@ -127,6 +127,15 @@ func (s *statement) named(names ...string) []*statement {
 	})
 }
 
+// within returns the statements with a name at any depth, without marking them as used.
+func (s *statement) within(name string) []*statement {
+	found := s.named(name)
+	for _, c := range s.block {
+		found = append(found, c.within(name)...)
+	}
+	return found
+}
+
 // get returns the last statement with one of these names, or nil. In keepalived the last one counts. It marks all
 // statements with these names as used.
 func (s *statement) get(names ...string) *statement {

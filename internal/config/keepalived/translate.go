@@ -3,6 +3,7 @@ package keepalived
 import (
 	"cmp"
 	"io/fs"
+	"net/netip"
 	"strconv"
 
 	"github.com/haldir-lb/haldir/internal/forwarding"
@@ -29,6 +30,7 @@ type translator struct {
 	numberedRules int                   // the number of rules that were given a priority
 	listeners     map[string]Place      // maps the key of each service to its first virtual_server
 	lastMark      int                   // the last firewall mark that was given to a service
+	othersBinding map[netip.Addr]int    // how many of the others have each bindto address; nil until it's needed
 }
 
 // translate translates the whole tree. The order matters: instances need their groups, and services need the addresses
@@ -62,6 +64,23 @@ func (t *translator) translate() {
 	t.assignAddresses()
 	t.addServiceTrackers()
 	t.globals(instances)
+	t.markCheckedFiles()
+}
+
+// markCheckedFiles marks each track_file that a FILE_CHECK reads as used. The note on the FILE_CHECK covers it.
+func (t *translator) markCheckedFiles() {
+	checked := map[string]bool{}
+	for _, check := range t.root.within("FILE_CHECK") {
+		for _, line := range check.named("track_file") {
+			checked[line.arg(0)] = true
+		}
+	}
+	for _, d := range t.root.named(definitions["file"]...) {
+		if checked[d.arg(0)] && !d.used {
+			d.used = true
+			d.markAllUsed()
+		}
+	}
 }
 
 // globals translates the global settings.
@@ -138,6 +157,9 @@ func (t *translator) connectionSync(instances []*statement) {
 	t.sync.number(s.Place, "id", id)
 	if group := options["group"]; group != "" {
 		t.sync.text(s.Place, "group", group)
+	}
+	if options["maxlen"] != "" {
+		t.notes.differs(s.Place, "maxlen", "the kernel derives the size of sync messages from the interface's MTU")
 	}
 	for _, key := range []string{"port", "ttl"} {
 		if options[key] != "" {

@@ -81,6 +81,9 @@ func (t *translator) router(s, iface *statement, id int) *router {
 	if r.advertises {
 		r.isIPv6 = r.addresses[0].Addr().Is6()
 	}
+	if r.isIPv6 {
+		s.all("native_ipv6") // makes no difference
+	}
 	r.strict = t.strict(s)
 	if n := r.network(); iface == nil && n.IsValid() {
 		r.set(s.Place, "interface", inNetwork(n))
@@ -287,13 +290,14 @@ func (t *translator) election(s *statement, r *router) {
 // peers translates the addresses for unicast adverts. In haldir, the list also contains the node's own address.
 func (t *translator) peers(s *statement, r *router) {
 	own := s.get("unicast_src_ip")
-	peers := s.get("unicast_peer")
-	if len(peers.items()) == 0 {
+	peers := s.entries("unicast_peer")
+	if len(peers) == 0 {
 		if own != nil {
 			t.notes.differs(own.Place, own.name, "adverts are sent from the first address of the interface")
 		}
 		return
 	}
+	s.all("unicast_fault_no_peer") // makes no difference
 	add := func(at Place, text string) {
 		if a, err := netip.ParseAddr(bareAddress(text)); err == nil {
 			r.add(at, "peers", quote(a.String()))
@@ -304,20 +308,27 @@ func (t *translator) peers(s *statement, r *router) {
 	if own != nil {
 		add(own.Place, own.arg(0))
 	}
-	for _, p := range peers.items() {
+	ttls := make([]int, len(peers)) // zero for a peer without min_ttl
+	for n, p := range peers {
 		add(p.Place, p.name)
 		for i := 0; i < len(p.args); i += 2 {
 			switch p.args[i] {
 			case "min_ttl":
-				if r.item("min_ttl") == nil {
-					ttl := t.numberAt(p, i+1, between(1, 255), 1)
-					r.number(p.Place, "min_ttl", ttl)
-				}
+				ttls[n] = t.numberAt(p, i+1, between(0, 255), 0)
 			case "max_ttl":
 				t.notes.differs(p.Place, "max_ttl", "haldir limits the distance of a peer only with min_ttl")
 			default:
 				t.notes.todo(p.Place, p.args[i], "keepalived ignores it, because it reads only one address per line")
 			}
+		}
+	}
+	lowest := slices.Min(ttls) // anything higher would drop a peer's adverts, and leave two masters
+	if lowest > 0 {
+		r.number(peers[0].Place, "min_ttl", lowest)
+	}
+	for n, p := range peers {
+		if ttls[n] != lowest {
+			t.notes.differs(p.Place, p.text(), "haldir has one min_ttl for all peers, so the lowest applies: %d", lowest)
 		}
 	}
 	if it := r.item("peers"); it != nil && own == nil {
