@@ -85,3 +85,21 @@ func TestMaxPauseCoversOneLossOfCarrierInAMinute(t *testing.T) {
 		})
 	}
 }
+
+func TestPauseReturnsTheVIPWithoutPreemption(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPairWithPause(t, func(node string) *config.Config {
+			c := configtest.Pair(node)
+			for i := range c.VRRP {
+				c.VRRP[i].Preempt = false
+			}
+			return c
+		})
+		defer p.end()
+		p.loseCarrier()
+		p.wantMaster("after a pause", "lvs1")
+		p.loseCarrier()
+		settle(2 * flapPreemptDelay)
+		p.wantMaster("after a flap", "lvs2")
+	})
+}

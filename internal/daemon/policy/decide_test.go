@@ -221,6 +221,10 @@ func TestDecide(t *testing.T) {
 		"one without max_pause":    {events{regainsLink(0)}, Wait, Higher},
 		"a stall of a worse node":  {events{stalls, worse}, Stay, Worse},
 
+		"a pause without preemption": {events{noPreempt, pauses(time.Second)}, Preempt, Stalled},
+		"a stall without it":         {events{noPreempt, pauses(time.Second), pauses(time.Minute)}, Stay, NoPreemption},
+		"a pause and then a fault":   {events{noPreempt, pauses(time.Second), away, rejoins}, Stay, NoPreemption},
+
 		"no result":         {events{becomesMaster, later(time.Hour), unsureBesideASuccessor}, GiveWay, NoResult},
 		"on a new master":   {events{becomesMaster, unsureBesideASuccessor}, Stay, NotBackup},
 		"on a backup":       {events{noPreempt, later(time.Hour), unsureBesideASuccessor}, Stay, NoPreemption},

@@ -24,7 +24,7 @@
 //	Owner         no delay   its priority is 255
 //	Ordered       no delay   an operator asked for the move, as with haldir failback
 //	Incomplete    stays      it skipped part of its config (which also rules out LastResort and Owner)
-//	NoPreemption  stays      the config has preempt = false
+//	NoPreemption  stays      the config has preempt = false, and it isn't back from a pause that max_pause covers
 //	Worse         stays      the master is healthy, and clients would lose something on this node
 //	Stalled       no delay   it has just lost its role in a first stall, or in a pause that max_pause covers
 //
