@@ -101,7 +101,7 @@ func TrackerOf(target string) string {
 
 // Factor returns the effect of the tracker on a priority, without its state.
 func (t Tracker) Factor() track.Factor {
-	return track.Factor{
+	f := track.Factor{
 		Name:           t.Name(),
 		Weight:         t.Weight,
 		NumberFromFile: t.Kind == TrackNumber,
@@ -109,6 +109,11 @@ func (t Tracker) Factor() track.Factor {
 		Process:        t.Kind == TrackProcess,
 		SetByOperator:  t.Kind == TrackFile || t.Kind == TrackNumber,
 	}
+	if t.checksServer() {
+		f.Port = t.Check.Port
+		f.OnlyConnects = t.OnlyFindsServer()
+	}
+	return f
 }
 
 // ChangesPriority reports whether the tracker changes the priority, rather than deciding eligibility.
@@ -165,14 +170,7 @@ func (t Tracker) checksServer() bool { return t.Kind == TrackCheck && t.OfServer
 // port. That is expected to succeed on every node. Any other tracker may be down on purpose, such as on the replica of
 // a database, or on a node that a file drains.
 func (t Tracker) OnlyFindsServer() bool {
-	if t.Kind == TrackProcess {
-		return true
-	}
-	if t.Kind != TrackCheck || t.Check.Type != "tcp" {
-		return false
-	}
-	options, err := t.Check.Options.Keys()
-	return err == nil && len(options) == 0
+	return t.Kind == TrackProcess || (t.Kind == TrackCheck && t.Check.Type == "tcp" && t.Check.Options == "")
 }
 
 // KnowsServers reports whether a [[vrrp]] block has a check or a service that shows whether its clients are served. A

@@ -441,3 +441,15 @@ func TestDeadServerIsNamedOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestClosedPortIsNamedOnce(t *testing.T) {
+	for port, want := range map[uint16][]string{80: {"port"}, 8008: {"port", "request"}} {
+		p := Effective(150, []Factor{
+			{Name: "port", Status: Down, Server: true, Port: 80, OnlyConnects: true},
+			{Name: "request", Status: Down, Server: true, Port: port},
+		}, EffectivePriority{}, waitIsOver)
+		if got := p.DownServers.Subjects.All(); !slices.Equal(got, want) {
+			t.Errorf("with a request to port %d, got %q, want %q", port, got, want)
+		}
+	}
+}

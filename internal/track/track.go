@@ -12,6 +12,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -69,6 +70,9 @@ type Factor struct {
 	Server, NeverUp bool
 	// Process is true if the tracker looks for a server's process.
 	Process bool
+	// Port is the port that a check of a server on this host goes to. OnlyConnects is true if it needs no answer.
+	Port         uint16
+	OnlyConnects bool
 	// Misdirected is true if the server listens for clients, but not where the tracker asks.
 	Misdirected bool
 	// NotLeader is true if the tracker is down only because another node is the leader, or none is. That is no fault.
@@ -298,11 +302,20 @@ func serversDown(factors []Factor) hindrance.Hindrance {
 	return hindrance.Of(hindrance.ServerNeverUp, names...)
 }
 
-// causesOf is namesOf for trackers that are down. While a process is gone, it leaves out the checks of this host's
-// servers, which most likely fail for that reason. The cause then reads the same before and after they notice.
+// causesOf is namesOf for trackers that are down, except for those that most likely fail because another one does: the
+// checks of this host's servers while a process is gone, and requests to a closed port. The cause then reads the same
+// before and after they notice.
 func causesOf(factors []Factor, down func(Factor) bool) []string {
-	processGone := slices.ContainsFunc(factors, func(f Factor) bool { return f.Process && down(f) })
-	return namesOf(factors, func(f Factor) bool { return down(f) && (f.Process || !f.Server || !processGone) })
+	processGone := false
+	closed := make(map[uint16]bool)
+	for _, f := range slicesx.Filter(factors, down) {
+		processGone = processGone || f.Process
+		closed[f.Port] = closed[f.Port] || f.OnlyConnects
+	}
+	follows := func(f Factor) bool {
+		return f.Server && !f.Process && (processGone || (closed[f.Port] && !f.OnlyConnects))
+	}
+	return namesOf(factors, func(f Factor) bool { return down(f) && !follows(f) })
 }
 
 // namesOf returns the names of the factors that match.
