@@ -375,3 +375,22 @@ func (r *Runner) drain(sched *scheduler) {
 		}
 	}
 }
+
+// follow makes watch the one that e waits for. It may be nil.
+func (r *Runner) follow(ctx context.Context, e *entry, watch Watch) {
+	w := &e.watching
+	if w.watch == watch {
+		return
+	}
+	w.stop()
+	if watch == nil || e.state == gone {
+		return
+	}
+	ctx, w.cancel = context.WithCancel(ctx)
+	w.watch = watch
+	go func() {
+		if watch.Wait(ctx) == nil { // otherwise the regular checks have to do
+			_ = r.query(ctx, func(s *scheduler) { s.hurry(time.Now(), e, watch) })
+		}
+	}()
+}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/linux/pidfd"
 )
 
 // Reasons of a process check.
@@ -78,7 +79,7 @@ func (p *processes) Wait(ctx context.Context) error {
 	watched := p.pids[:min(len(p.pids), maxWatched)]
 	ended := make(chan error, len(watched))
 	for _, pid := range watched {
-		go func() { ended <- awaitExit(ctx, pid) }()
+		go func() { ended <- pidfd.AwaitExit(ctx, pid) }()
 	}
 	return <-ended
 }

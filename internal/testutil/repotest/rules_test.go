@@ -166,7 +166,7 @@ func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 		"internal/linux/nldump", "internal/linux/nft", "internal/linux/rawip", "internal/linux/alarm",
 		"internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api",
 		"internal/drill/probe", "internal/drill/wire", "internal/linux/privilege", "internal/lab", "test",
-		"internal/linux/relay", "internal/linux/tcpconn", "internal/linux/memlock",
+		"internal/linux/relay", "internal/linux/tcpconn", "internal/linux/memlock", "internal/linux/pidfd",
 	}
 	for _, f := range tree(t) {
 		if f.test || under(f.dir, allowed...) {

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/linux/pidfd"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -66,7 +67,7 @@ func TestWaitingEndsWithItsContext(t *testing.T) {
 	_, all := sleepers(t, 1, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
-	if err := awaitExit(ctx, all[0].Process.Pid); err == nil || errors.Is(err, errors.ErrUnsupported) {
+	if err := pidfd.AwaitExit(ctx, all[0].Process.Pid); err == nil || errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("got %v for a process that's running", err)
 	}
 }

@@ -1,4 +1,5 @@
-package track
+// Package pidfd waits for processes that aren't our children.
+package pidfd
 
 import (
 	"context"
@@ -8,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// awaitExit waits until a process has exited, without tying up a thread. It fails before Linux 5.3.
-func awaitExit(ctx context.Context, pid int) error {
+// AwaitExit waits until a process has exited, without tying up a thread. It fails before Linux 5.3.
+func AwaitExit(ctx context.Context, pid int) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {
 		return nil
