@@ -34,6 +34,9 @@ type HTTPExpect struct {
 // "200-299".
 type StatusRange struct{ Low, High int }
 
+// AnyStatus contains every status code.
+var AnyStatus = StatusRange{Low: 100, High: 599}
+
 // MarshalText implements encoding.TextMarshaler.
 func (r StatusRange) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
 

@@ -49,10 +49,11 @@ func TestProductionConfigsAreValid(t *testing.T) {
 	}
 }
 
-// The playbook installs the example, so it must match the guide. Its trackers have no names, because it doesn't know
-// the proxy, and it checks port 443 at the default interval.
+// The playbook installs the example, so it must match the guide. It doesn't know the proxy, so it tracks no process and
+// its trackers have no names. It checks port 443 at the default interval.
 func TestProductionExampleMatchesTheGuide(t *testing.T) {
 	guide := strings.NewReplacer(
+		`{ process = "haproxy" },`, "",
 		`name = "haproxy-port-80", `, "",
 		`name = "haproxy-port-443", check = { port = 443 }, every = "300ms"`, "check = { port = 443 }",
 	).Replace(testenv.GuideConfig(t, "docs/production.md", ""))

@@ -28,6 +28,9 @@ func (p *Plan) firewallCommands(cfg *config.Config, closing func(firewall.Path) 
 	}
 	for _, port := range p.Ports {
 		open(p.VIP.Interface, ipv6, firewall.ToPort("tcp", port))
+		if port == dnsPort && !p.balances() {
+			open(p.VIP.Interface, ipv6, firewall.ToPort("udp", port))
+		}
 	}
 
 	if p.Forward != forwarding.NAT {

@@ -2,11 +2,13 @@ package setup
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
@@ -14,9 +16,16 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
+// replies has the servers that answer a question, by the check's type and port.
+var replies = map[string]reply{
+	"http 80": ownReply, "https 443": ownReply, "http 8081": relayedReply, "https 8443": ownReply,
+	"smtp 25": ownReply, "dns 53": ownReply,
+}
+
 // testHost returns a host with servers such as "haproxy 0.0.0.0:80".
 func testHost(servers ...string) Host {
 	h := Host{Host: &facts.Host{}}
+	h.ask = func(q *question, at netip.AddrPort) reply { return replies[fmt.Sprint(q.kind, " ", at.Port())] }
 	plug := func(link netif.Link, addresses ...string) {
 		h.Links = append(h.Links, link)
 		for _, a := range addresses {
@@ -95,7 +104,17 @@ func TestChoices(t *testing.T) {
 		{"10.2.0.100 web2 --interface eth3", nil, `"eth3"`, ""},
 		{"2001:db8::100 web2", []string{"nginx 0.0.0.0:80", "nginx [::]:80"}, `::100/64|address = "::1", port = 80`, ""},
 		{"192.0.2.100 web2", []string{haproxy, "haproxy 0.0.0.0:443", "haproxy 0.0.0.0:8404"},
-			`"haproxy-port-80", check = { port = 80 }|"haproxy-port-443", check = { port = 443 }`, "8404"},
+			`"haproxy-port-80", check = { port = 80 }|"haproxy-port-443", check = { port = 443 }`, "8404|https"},
+		{"192.0.2.100 web2", []string{haproxy},
+			`{ process = "haproxy" }|"haproxy-http", check = { type = "http"|preempt   = false`, "preempt_delay"},
+		{"192.0.2.100 web2", []string{"nginx 0.0.0.0:8443"}, `"nginx-https", check = { type = "https"`, ""},
+		{"192.0.2.100 web2", []string{"haproxy 0.0.0.0:8081"}, "{ port = 8081 }", "type"},
+		{"192.0.2.100 web2 --http /up", []string{haproxy, "haproxy 0.0.0.0:443"}, `"/up"|process`, "PRI"},
+		{"192.0.2.100 web2", []string{"docker-proxy 0.0.0.0:80", "docker-proxy 0.0.0.0:443"},
+			`"http", port = 80|"https", port = 443`, "process"},
+		{"192.0.2.100 web2 --port 8081", []string{"docker-proxy 0.0.0.0:8081"}, `"http", port = 8081`, ""},
+		{"192.0.2.100 web2 --port 25", []string{"master 0.0.0.0:25"}, `"postfix"|"postfix-smtp"`, `"master`},
+		{"192.0.2.100 web2 --port 53", []string{"unbound 0.0.0.0:53"}, `{ port = 53 }|"dns", port = 53`, ""},
 		{"192.0.2.100 web2", []string{"caddy 127.0.0.1:2019", "caddy [::]:8080"}, "port = 8080", "2019"},
 		{"192.0.2.100 web2", []string{"haproxy 0.0.0.0:5000", "postgres 0.0.0.0:5432"}, "port = 5000", "5432"},
 		{"192.0.2.100 web2", []string{"haproxy 127.0.0.1:80", "haproxy 192.0.2.100:80"}, `"haproxy"`, ""},
@@ -105,7 +124,9 @@ func TestChoices(t *testing.T) {
 		{`192.0.2.100 web2 --port 443 --port 80 --http /a"b`, nil, `type = "http", port = 80, path = "/a\"b"`, "https"},
 		{"192.0.2.100 web2 --port 443 --http /up", nil, `type = "https", skip_verify = true, port = 443`, ""},
 
-		{lvs + "192.0.2.11", []string{"postgres 0.0.0.0:5432"}, `"dr"|"tcp"|on_failure|panic|[connection_sync]`, "track"},
+		{lvs + "192.0.2.11", []string{"postgres 0.0.0.0:5432"}, `"dr"|"http", port = 80|on_failure|panic|[connection_sync]`, "track"},
+		{lvs + "192.0.2.11 --port 443", nil, `[{ type = "tcp" }, { type = "http", port = 80`, ""},
+		{"192.0.2.100 web2 --port 8080 --real 192.0.2.11", nil, `{ type = "tcp" }`, "PRI"},
 		{lvs + "10.2.0.11 --forward TUN", nil, `"tun"|{ interface = "eth2" }`, ""},
 		{lvs + "10.1.0.11:8080 --forward nat --gateway 10.1.0.1 --http /up", nil,
 			`"10.1.0.1/24 dev eth1"|"10.1.0.11:8080"|{ type = "http", path = "/up" }`, ""},
@@ -218,10 +239,22 @@ func TestHostThatCannotLingerGetsNeitherSetting(t *testing.T) {
 	h := testHost(haproxy)
 	h.NoLinger = errors.New("this kernel lacks a module")
 	p := choose(t, "192.0.2.100 web2", h)
-	if v := loadText(t, p.Config(), "web1").VRRP[0]; v.Linger != 0 || v.MaxPause != 0 || len(v.Track) != 1 {
+	if v := loadText(t, p.Config(), "web1").VRRP[0]; v.Linger != 0 || v.MaxPause != 0 || len(v.Track) == 0 {
 		t.Errorf("got\n%s", p.Config())
 	}
 	if !strings.Contains(p.Choices(), "can't linger: this kernel lacks a module") {
 		t.Errorf("the choices are\n%s", p.Choices())
+	}
+}
+
+// The config has to send what haldir init has tried.
+func TestQuestionsAreWrittenAsTheyAreAsked(t *testing.T) {
+	for _, q := range []*question{overHTTP, overHTTPS, overSMTP, overDNS, overUDP} {
+		p := choose(t, "192.0.2.100 web2 --port 8080", testHost())
+		p.questions[8080] = q
+		check := loadText(t, p.Config(), "web1").VRRP[0].Track[1].Check
+		if want := healthcheck.Encode(q.spec); check.Type != q.kind || check.Options != want {
+			t.Errorf("got %s %s, want %s %s", check.Type, string(check.Options), q.kind, string(want))
+		}
 	}
 }

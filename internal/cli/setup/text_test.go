@@ -97,8 +97,7 @@ func TestUntrackedServersComeWithTheCommandToTrackThem(t *testing.T) {
 	}{
 		{"", nginx + ",dnsmasq 0.0.0.0:53,dnsmasq [::]:53", " --port 53"},
 		{"", nginx + ",haproxy 0.0.0.0:3306,haproxy 0.0.0.0:6443", " --port 3306| --port 6443"},
-		{"", "docker-proxy 0.0.0.0:80", " --port 80 --http /"},
-		{"", "docker-proxy 0.0.0.0:80,docker-proxy 0.0.0.0:443", " --port 80 --port 443 --http /"},
+		{"", "docker-proxy 0.0.0.0:80,docker-proxy 0.0.0.0:8080", " --port 8080"},
 		{"", nginx + ",systemd-resolve 127.0.0.53:53,dnsmasq 10.1.0.2:53,sshd 0.0.0.0:22,dockerd 0.0.0.0:2376", ""},
 		{"", "haproxy 0.0.0.0:80,haproxy 0.0.0.0:8404", ""},
 		{" --port 80", nginx + ",dnsmasq 0.0.0.0:53", ""},

@@ -48,7 +48,6 @@ func (p *Plan) tracksProgram(s facts.Server, servers []facts.Server) bool {
 
 // isLikely reports whether a server is of a kind that people put behind a VIP.
 func isLikely(s facts.Server) bool {
-	const dnsPort = 53
 	return preflight.IsProxy(s) || preflight.IsDatabase(s) || isPublished(s) || s.At.Port() == dnsPort
 }
 
@@ -75,12 +74,8 @@ func (p *Plan) Alternatives(site Site) (steps []Step) {
 		case preflight.IsDatabase(u.Server):
 			steps = append(steps, Step{What: what + ": see docs/tracking.md#following-a-leader"})
 			continue
-		case isPublished(u.Server) && isWebPort(u.At.Port()):
-			// Docker accepts connections even if the container's server is dead, so only a request shows that.
-			what += ", published by Docker"
-			flags += " --http " + shellWord(cmp.Or(p.HTTP, "/"))
 		case isPublished(u.Server):
-			what += ", published by Docker (add --http / if it speaks HTTP)"
+			what += ", published by Docker"
 		}
 		steps = append(steps, Step{What: what + ":", Commands: []string{p.redo(site, flags)}})
 	}
