@@ -56,6 +56,9 @@ type arrival struct {
 	wasBlocked   bool      // Blocked.In has been set since passedAt
 	passedAt     time.Time // when the last advert passed the firewall
 	droppedSince time.Time // when the first advert after that was dropped; zero if there is none
+
+	admitted     []admittedSender // the hosts whose adverts have passed the firewall, oldest first
+	dropsPartner bool             // like wasBlocked, but for the adverts of a host that's known to be another node
 }
 
 // earlyAt returns when r must start listening ahead of the firewall if no advert has passed the firewall by then. That
@@ -93,6 +96,8 @@ func (l *loop) recordArrival(now time.Time, r *router, d *Datagram) {
 		r.arrival.passedAt = now
 		r.arrival.droppedSince = time.Time{}
 		r.arrival.wasBlocked = false
+		r.arrival.dropsPartner = false
+		r.arrival.admit(d.Source, l.packet.Priority)
 		blocked.In = false
 		if r.arrival.early {
 			r.arrival.early = false
@@ -102,6 +107,9 @@ func (l *loop) recordArrival(now time.Time, r *router, d *Datagram) {
 		r.arrival.droppedSince = now
 	case now.Sub(r.arrival.droppedSince) >= blockedAfter:
 		r.arrival.wasBlocked = true
+		if r.arrival.knows(l.partners[r.cfg.Name], d.Source) {
+			r.arrival.dropsPartner = true
+		}
 		blocked.In = true
 	}
 	l.setBlocked(r, blocked)

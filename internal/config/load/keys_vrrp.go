@@ -253,10 +253,10 @@ var vrrpKeys = newSection("[[vrrp]]",
 		preset: "false",
 		traits: omitEmpty | addedLater,
 		ptr:    ptrOf(func(v *config.VRRP) *bool { return &v.ObeyFirewall }),
-		help: "Makes this node ignore adverts that its own firewall drops. Turn it on if the firewall separates " +
-			"the nodes on purpose. By default, haldir acts on those adverts anyway, because a node that can't hear " +
-			"the master would become a second master. This setting also stops a master from sending its adverts past " +
-			"its firewall while the rules are being reloaded.",
+		help: "Makes this node ignore every advert that its own firewall drops. Turn it on if the firewall separates " +
+			"the nodes on purpose. By default, haldir acts on a dropped advert if another node could have sent it, " +
+			"because a node that can't hear the master would become a second master. This setting also stops a master " +
+			"from sending its adverts past its firewall while the rules are being reloaded.",
 	},
 	key{
 		name:  "garp",

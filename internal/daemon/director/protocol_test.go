@@ -32,7 +32,7 @@ func TestProtocolBetweenProcessesStaysCompatible(t *testing.T) {
 	present := map[string]bool{version: true}
 	messages := []any{
 		supervisor.Hello{}, supervisor.Children{},
-		speaker.Configure{}, speaker.Link{}, speaker.Handover{}, speaker.Standing{},
+		speaker.Configure{}, speaker.Link{}, speaker.Handover{}, speaker.Standing{}, speaker.Partners{},
 		speaker.StatusRequest{}, speaker.State{}, vrrp.Transition{}, vrrp.MasterPriority{},
 		checker.Targets{}, checker.Verdicts{}, checker.HistoryRequest{}, checker.History{},
 		healthcheck.Verdict{}, healthcheck.Digest{},

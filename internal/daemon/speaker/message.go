@@ -26,6 +26,8 @@ const (
 	// KindPauseEarly, from the director, stops or resumes listening for adverts ahead of the firewall; see
 	// vrrp.Speaker.PauseEarly. The body is a bool, true to stop. KindConfigure also resumes it.
 	KindPauseEarly = "pause-early"
+	// KindPartners, from the director, says what it knows about the other nodes. The body is a Partners.
+	KindPartners = "partners"
 	// KindShutdown, from the director, asks for the final handover of all virtual routers. It has no body.
 	KindShutdown = "shutdown"
 	// KindStopped reports that the handover requested by KindShutdown is over. It has no body.
@@ -77,6 +79,11 @@ type Standing struct {
 	Priority   uint8           `json:"priority"`
 	Ineligible vrrp.Reason     `json:"ineligible,omitempty"`
 	Preemption vrrp.Preemption `json:"preemption"`
+}
+
+// Partners describes the other nodes of each virtual router; see vrrp.Speaker.SetPartners.
+type Partners struct {
+	ByRouter map[string]vrrp.Partners `json:"by_router"`
 }
 
 // Blocked reports which of a virtual router's adverts this host's firewall is dropping.
