@@ -13,7 +13,7 @@ import (
 // maxAdmitted is how many senders a router remembers whose adverts have passed the firewall.
 const maxAdmitted = 8
 
-// Partners is what the caller knows about a virtual router's other nodes, from sources other than their adverts.
+// Partners describes a virtual router's other nodes, as far as the caller knows them without their adverts.
 type Partners struct {
 	// Count is how many other nodes there are. With zero, the router uses every advert that the firewall drops.
 	Count int `json:"count"`

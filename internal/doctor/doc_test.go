@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/haldir-lb/haldir/internal/linux/forwardguard"
 )
 
 // The tables of docs/reference/findings.md have a row "| `id` | severity | meaning |" for every kind, in the same
@@ -55,10 +57,11 @@ func TestReferenceHasTheModulesOfEachFeature(t *testing.T) {
 		tunnelModules = append(tunnelModules, d.module)
 	}
 	slices.Sort(tunnelModules)
+	guardModules := slices.Concat(forwardguard.Modules(false /* ipv6 */), forwardguard.Modules(true /* ipv6 */)[1:])
 	want := [][]string{
 		append(serviceModules, "ip_vs_SCHEDULER"), {"ip_vs_pe_ENGINE"}, ruleModules, snatModules,
 		vmacModules, anycastModules, lingerModules, ipvsLingerModules,
-		redirectModules, tunnelModules, gueModules, socketModules, firewallModules,
+		redirectModules, tunnelModules, gueModules, guardModules, socketModules, firewallModules,
 	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("modules (-code +docs/reference/host.md):\n%s", d)

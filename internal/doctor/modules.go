@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/forwarding"
+	"github.com/haldir-lb/haldir/internal/linux/forwardguard"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/snat"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -88,6 +89,12 @@ func (r *requirements) addService(s config.Service) {
 	r.add("scheduler-missing", "scheduler "+s.Scheduler+" of service "+s.Name, "ip_vs_"+s.Scheduler)
 	if s.SNAT() {
 		r.need("source NAT of service "+s.Name, snatModules...)
+	}
+	if s.NAT() {
+		for _, listen := range s.Listen {
+			r.add("module-optional", "keeping other hosts out of the real servers' network",
+				forwardguard.Modules(listen.Addr().Is6())...)
+		}
 	}
 	if s.FWMark != 0 {
 		r.need("fwmark of service "+s.Name, ruleModules...)

@@ -129,7 +129,7 @@ func TestFirewallThatBlocksAllAdvertsLeavesOneOfThreeMaster(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)
 			var nodes []*host
-			for i := range 3 { // each one preempts the one before
+			for i := range 3 { // each node preempts the previous one
 				n := s.member(fmt.Sprint("d", i+1), i+2)
 				n.filterInput(rules)
 				n.startHaldir(dualStackRouter("{ d1 = 50, d2 = 100, d3 = 150 }"))

@@ -89,7 +89,7 @@ type Applier struct {
 
 	// mayExist records which kinds of haldir's objects might exist on the host. If a kind is neither desired nor marked
 	// here, the Applier doesn't even read it, because the kernel may not support it.
-	mayExist struct{ links, routes, marks, snat, notrack bool }
+	mayExist struct{ links, routes, marks, snat, notrack, guard bool }
 
 	announcements announcements
 	conflicts     conflicts[netif.Address] // the VIPs that another program has recently removed
@@ -145,6 +145,7 @@ func New(
 	if len(services.current) > 0 { // a previous process may have left rules, unless the kernel has never had any
 		a.mayExist.snat = isInKernel(host, "nft_nat")
 		a.mayExist.notrack = isInKernel(host, "nf_tables")
+		a.mayExist.guard = a.mayExist.notrack
 	}
 	return a
 }
@@ -357,6 +358,7 @@ func (a *Applier) apply(ctx context.Context, w Work, sweep bool) Outcome {
 	a.endLinger(ctx, w, &out)
 
 	out.Sync, out.SyncErr = a.setSync(ctx, w.Sync)
+	out.GuardErr = a.guardForwarding(ctx, w, sweep)
 	out.SysctlErr = a.keepSysctls(w, sweep)
 	out.TimeoutErr = a.keepTimeouts(ctx, w, sweep)
 	out.NoSchedulers = a.applied.NoSchedulers

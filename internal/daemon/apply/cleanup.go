@@ -188,8 +188,9 @@ func removeOurAddresses(ctx context.Context, host Host) (netif.AddressResult, er
 func restoreHost(ctx context.Context, runDir string, host Host) error {
 	_, timeoutErr := setTimeouts(ctx, runDir, host.IPVS(), ipvsctl.Timeouts{})
 	sysctlErr := host.RestoreSysctls()
+	_, guardErr := host.GuardForwarding(ctx, nil) // only now that forwarding is off again
 	planErr := statefile.Remove(planPath(runDir))
-	return errors.Join(sysctlErr, timeoutErr, planErr)
+	return errors.Join(sysctlErr, guardErr, timeoutErr, planErr)
 }
 
 // resign sends a priority 0 advert for a virtual router, so that a backup takes over. It then waits up to

@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/linux/connsync"
+	"github.com/haldir-lb/haldir/internal/linux/forwardguard"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/notrack"
@@ -66,6 +67,9 @@ type Host interface {
 	// SetNoTrack replaces haldir's notrack rules, which let packets that conntrack would consider invalid pass the
 	// firewall. It reports whether anything changed.
 	SetNoTrack(ctx context.Context, rules []notrack.Rule) (changed bool, err error)
+	// GuardForwarding replaces the rules that keep other hosts from reaching the real servers' networks through these
+	// interfaces, and reports whether anything changed.
+	GuardForwarding(ctx context.Context, interfaces []forwardguard.Interface) (changed bool, err error)
 	// TrySNAT returns an error if the kernel would reject these source NAT rules. It doesn't install them, and is safe
 	// for concurrent use.
 	TrySNAT(rules []snat.Rule) error

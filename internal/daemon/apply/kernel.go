@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/linux/connsync"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
+	"github.com/haldir-lb/haldir/internal/linux/forwardguard"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
@@ -108,6 +109,10 @@ func (k *Kernel) SetMarks(ctx context.Context, rules []fwmark.Rule) (bool, error
 
 func (k *Kernel) SetSNAT(ctx context.Context, rules []snat.Rule) (bool, error) {
 	return snat.Set(ctx, rules)
+}
+
+func (k *Kernel) GuardForwarding(ctx context.Context, interfaces []forwardguard.Interface) (bool, error) {
+	return forwardguard.Set(ctx, interfaces, k.sysctls)
 }
 
 func (k *Kernel) TrySNAT(rules []snat.Rule) error { return snat.Try(rules) }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/forwardguard"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/snat"
@@ -90,6 +91,20 @@ func (a *Applier) setRules(ctx context.Context, state desired.State, compare boo
 	out.NoTrackErr = a.setNoTrack(ctx, state.NoTrack, compare)
 }
 
+// guardForwarding sets the rules that restrict forwarding. They depend on the host's firewall, which takes a while to
+// read, so if the interfaces haven't changed, it only does that when compare is true.
+func (a *Applier) guardForwarding(ctx context.Context, w Work, compare bool) error {
+	if !compare && reflect.DeepEqual(w.Forwarding, a.last.Forwarding) {
+		return a.applied.GuardErr
+	}
+	kind := ruleKind[forwardguard.Interface]{
+		name:     "restrictions on forwarding",
+		replace:  a.host.GuardForwarding,
+		mayExist: &a.mayExist.guard,
+	}
+	return kind.set(ctx, a.log, w.Forwarding)
+}
+
 // ruleKind describes how to set one kind of haldir's nftables rules, such as source NAT. R is the type of a rule.
 type ruleKind[R any] struct {
 	name     string // for the log
@@ -116,7 +131,7 @@ func (k ruleKind[R]) set(ctx context.Context, log *slog.Logger, rules []R) error
 // the kernel parameter netif.IPVSConntrack, on which source NAT and port reuse depend.
 func (a *Applier) watch(ctx context.Context) {
 	lingers := len(a.linger.relays) > 0 || len(a.linger.hidden) > 0
-	hasRules := a.mayExist.marks || a.mayExist.snat || a.mayExist.notrack || lingers
+	hasRules := a.mayExist.marks || a.mayExist.snat || a.mayExist.notrack || a.mayExist.guard || lingers
 	if hasRules && !a.watches.rules {
 		a.watches.rules = true
 		go retry.Forever(ctx, a.log, "watching nftables", a.watchRules)
@@ -148,6 +163,7 @@ func (a *Applier) repairRules(ctx context.Context) error {
 	failedBefore := out.rulesErr() != nil
 	a.setRules(bounded, a.last.State, true /* compare */, &out)
 	out.LingerErr = a.setLingerRules(a.last)
+	out.GuardErr = a.guardForwarding(bounded, a.last, true /* compare */)
 	err := out.rulesErr()
 	interrupted := ctx.Err() != nil
 	newsworthy := err != nil || failedBefore

@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/linux/forwardguard"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -18,6 +19,7 @@ type Work struct {
 	Configured map[ipvsctl.ServiceKey]bool // the IPVS services in the config, whatever this node's role
 	Sync       []ipvsctl.SyncDaemon
 	Sysctls    []netif.Sysctl
+	Forwarding []forwardguard.Interface // where Sysctls turns on forwarding
 	Timeouts   ipvsctl.Timeouts
 	Schedulers []string // the IPVS schedulers of all configured services, even on a backup
 	Generation uint64   // increases with each change; zero means that there's no work yet
@@ -48,6 +50,9 @@ type Outcome struct {
 	// NoTrackErr is set if the notrack rules, which let invalid packets pass the firewall, couldn't be added or
 	// removed.
 	NoTrackErr error
+	// GuardErr is set if the rules that restrict forwarding couldn't be set. Clients are served without them, so Err
+	// leaves it out, or it would make every reload fail.
+	GuardErr error
 }
 
 // failedFor reports whether setting up the target's VIP or its interface failed.
@@ -82,7 +87,7 @@ func (o *Outcome) unsupported() bool {
 
 // rulesErr joins the errors from setting haldir's nftables rules.
 func (o *Outcome) rulesErr() error {
-	return errors.Join(o.MarkErr, o.SNATErr, o.LingerErr, o.NoTrackErr)
+	return errors.Join(o.MarkErr, o.SNATErr, o.LingerErr, o.NoTrackErr, o.GuardErr)
 }
 
 // Err joins all failures. It returns nil if the host is in its desired state.

@@ -14,14 +14,14 @@ import (
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
-// sentPartners is what the speaker was last told about the other nodes, and what that was derived from.
+// sentPartners holds the last description of the other nodes that was sent to the speaker, and its inputs.
 type sentPartners struct {
 	byRouter map[string]vrrp.Partners
 	config   *config.Config
 	senders  []senderVersion
 }
 
-// senderVersion changes whenever a sender of status messages may have something new to tell.
+// senderVersion changes whenever a sender's status message, or our trust in it, may have changed.
 type senderVersion struct {
 	run             string
 	seq             uint64

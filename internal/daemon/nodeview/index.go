@@ -9,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
+	"github.com/haldir-lb/haldir/internal/linux/forwardguard"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -28,6 +29,8 @@ type Index struct {
 	Paths   []peermsg.Path          // the interfaces and addresses over which status messages are sent
 	Nodes   []string                // the node names that the config mentions; see Config.Nodes
 	Sysctls []netif.Sysctl          // the kernel parameters that the config needs
+	// Forwarding lists the interfaces on which those parameters turn on forwarding.
+	Forwarding []forwardguard.Interface
 	// Elsewhere holds the VIPs that are on a different interface than their [[vrrp]] block's, by block name.
 	Elsewhere  map[string][]netif.Address
 	Schedulers []string      // the IPVS schedulers that the services use, sorted
@@ -57,20 +60,21 @@ type TrackerCheck struct {
 // NewIndex builds the lookup tables for a config.
 func NewIndex(c *config.Config) *Index {
 	x := &Index{
-		Config:    c,
-		Routers:   c.Routers(),
-		Own:       desired.Routers(c),
-		Nodes:     c.Nodes(),
-		Sysctls:   desired.Sysctls(c),
-		byName:    map[string]int{},
-		settings:  map[string]policy.Settings{},
-		following: map[string]bool{},
-		tracking:  map[string]bool{},
-		Checks:    map[string]TrackerCheck{},
-		ByBlock:   map[string][]string{},
-		Holders:   map[netip.Addr][]string{},
-		ByGroup:   map[string][]string{},
-		Elsewhere: map[string][]netif.Address{},
+		Config:     c,
+		Routers:    c.Routers(),
+		Own:        desired.Routers(c),
+		Nodes:      c.Nodes(),
+		Sysctls:    desired.Sysctls(c),
+		Forwarding: desired.Forwarding(c),
+		byName:     map[string]int{},
+		settings:   map[string]policy.Settings{},
+		following:  map[string]bool{},
+		tracking:   map[string]bool{},
+		Checks:     map[string]TrackerCheck{},
+		ByBlock:    map[string][]string{},
+		Holders:    map[netip.Addr][]string{},
+		ByGroup:    map[string][]string{},
+		Elsewhere:  map[string][]netif.Address{},
 	}
 	x.Lingering, x.NotLingering = c.LingeringServices()
 	x.Paths = peerPaths(c, x.Routers)

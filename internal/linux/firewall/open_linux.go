@@ -55,10 +55,15 @@ func Closing(ctx context.Context, p Path) ([]Blocker, error) {
 
 // ReadRules reads the nftables rules of other programs in the network namespace of this thread.
 func ReadRules(ctx context.Context) (Rules, error) {
+	return readChains(ctx, func(*nftables.Chain) bool { return true })
+}
+
+// readChains is like ReadRules, but only reads the wanted chains.
+func readChains(ctx context.Context, wanted func(*nftables.Chain) bool) (Rules, error) {
 	if !netif.NftablesLoaded() {
 		return Rules{}, nil
 	}
-	rules, err := nft.Read(ctx, readRules)
+	rules, err := nft.Read(ctx, func(conn *nftables.Conn) (Rules, error) { return readRules(conn, wanted) })
 	if err != nil {
 		return Rules{}, fmt.Errorf("reading nftables: %w", err)
 	}
@@ -86,7 +91,7 @@ var families = map[nftables.TableFamily]string{
 // isOurs reports whether a table belongs to haldir. Such a table is no firewall, and may have thousands of rules.
 func isOurs(table *nftables.Table) bool { return strings.HasPrefix(table.Name, "haldir") }
 
-func readRules(conn *nftables.Conn) (Rules, error) {
+func readRules(conn *nftables.Conn, wanted func(*nftables.Chain) bool) (Rules, error) {
 	r := Rules{rules: make(map[nft.ChainID][][]expr.Any), portSets: make(map[nft.ChainID]portSet)}
 	all, err := conn.ListChains()
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EINVAL) {
@@ -96,7 +101,7 @@ func readRules(conn *nftables.Conn) (Rules, error) {
 		return r, err
 	}
 	for _, c := range all {
-		if families[c.Table.Family] == "" || isOurs(c.Table) {
+		if families[c.Table.Family] == "" || isOurs(c.Table) || !wanted(c) {
 			continue
 		}
 		rules, err := nft.Rules(keyOf(c.Table, c.Name))

@@ -19,6 +19,12 @@ func ForwardIPv6(ifname string) Sysctl {
 	return Sysctl{"net/ipv6/conf/" + ifname + "/" + forceForwarding, "1"}
 }
 
+// ForwardsIPv6ByInterface reports whether this kernel has the sysctls of ForwardIPv6.
+func ForwardsIPv6ByInterface() bool {
+	_, err := ReadSysctl(ForwardIPv6("all").Path)
+	return err == nil
+}
+
 // adaptForwarding replaces the sysctls of ForwardIPv6 with the global Forwarding6 if the kernel cannot enable IPv6
 // forwarding for single interfaces.
 func (u undo) adaptForwarding(want []Sysctl) ([]Sysctl, error) {

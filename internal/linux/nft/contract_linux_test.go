@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
+	"github.com/haldir-lb/haldir/internal/linux/forwardguard"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
@@ -58,6 +59,15 @@ var owners = map[string]owner{
 	"notrack": ownerOf(onlyError(notrack.Set), func(a netip.Addr) notrack.Rule {
 		return notrack.Rule{From: a, To: a, FromPort: 80, ToPort: 80}
 	}),
+	"forwarding": func(ctx context.Context, addresses []netip.Addr) error {
+		var interfaces []forwardguard.Interface
+		for _, a := range addresses {
+			networks := []netip.Prefix{netip.PrefixFrom(a, 20)}
+			interfaces = append(interfaces, forwardguard.Interface{Name: "lo", IPv6: a.Is6(), ServerNetworks: networks})
+		}
+		_, err := forwardguard.Set(ctx, interfaces, "/nonexistent/sysctls.json")
+		return err
+	},
 	"units": func(_ context.Context, addresses []netip.Addr) error { return nft.DropRefusals(addresses) },
 	"relays": ownerOf(onlyError(relay.Set), func(a netip.Addr) relay.Relay {
 		unknown := relay.Unknown{Via: a.Next(), Ports: web, Servers: []relay.Server{{Address: a.Prev(), Ports: web[0]}}}

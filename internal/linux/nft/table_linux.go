@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -40,6 +41,8 @@ type Set struct {
 	Intervals []nftables.SetElement
 	// Capacity is positive for a set that rules fill. Its elements are state, which Sync leaves alone.
 	Capacity uint32
+	// Timeout is how long such an element lasts after a rule has added or updated it. Zero means forever.
+	Timeout time.Duration
 }
 
 // Sync makes the tables in the kernel equal to the given ones, in one transaction. It reports whether that changed

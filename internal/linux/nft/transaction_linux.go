@@ -107,12 +107,14 @@ func (tx *transaction) extend(want Table, live Live) {
 
 func (tx *transaction) extendSet(table *nftables.Table, want Set, live Live) {
 	set := &nftables.Set{
-		Table:    table,
-		Name:     want.Name,
-		KeyType:  want.Key,
-		Interval: len(want.Intervals) > 0,
-		Dynamic:  want.Capacity > 0,
-		Size:     want.Capacity,
+		Table:      table,
+		Name:       want.Name,
+		KeyType:    want.Key,
+		Interval:   len(want.Intervals) > 0,
+		Dynamic:    want.Capacity > 0,
+		Size:       want.Capacity,
+		HasTimeout: want.Timeout > 0,
+		Timeout:    want.Timeout,
 	}
 	present, exists := findSet(live.Sets, want.Name)
 	switch {

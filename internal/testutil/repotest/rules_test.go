@@ -163,6 +163,7 @@ func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 		"internal/testutil/testsite",
 		"internal/script", "internal/linux/capability", "internal/peermsg", "internal/doctor/facts",
 		"internal/linux/firewall", "internal/linux/nftrace", "internal/linux/fwmark", "internal/linux/snat",
+		"internal/linux/forwardguard",
 		"internal/linux/nldump", "internal/linux/nft", "internal/linux/rawip", "internal/linux/alarm",
 		"internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api",
 		"internal/drill/probe", "internal/drill/wire", "internal/linux/privilege", "internal/lab", "test",

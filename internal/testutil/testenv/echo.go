@@ -21,6 +21,18 @@ func ServeEcho(listener net.Listener) {
 	}
 }
 
+// ServeDatagramEcho sends each datagram back to its sender, until conn is closed.
+func ServeDatagramEcho(conn net.PacketConn) {
+	buffer := make([]byte, 1<<16)
+	for {
+		n, from, err := conn.ReadFrom(buffer)
+		if err != nil {
+			return
+		}
+		_, _ = conn.WriteTo(buffer[:n], from)
+	}
+}
+
 // Echo sends size bytes and waits for them to come back.
 func Echo(conn net.Conn, size int, timeout time.Duration) error {
 	data := make([]byte, size)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/arp"
+	"github.com/haldir-lb/haldir/internal/linux/forwardguard"
 	"github.com/haldir-lb/haldir/internal/linux/fwmark"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/notrack"
@@ -49,6 +50,7 @@ type Host struct {
 	Marks        []fwmark.Rule
 	SNAT         []snat.Rule
 	NoTrack      []notrack.Rule
+	Guarded      []forwardguard.Interface
 	Flushed      chan struct{} // send on this after changing Marks or SNAT to simulate another program
 	ConnTimeouts ipvsctl.Timeouts
 	Refuse       error // the error that SetSysctls returns
