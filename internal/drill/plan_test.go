@@ -86,6 +86,27 @@ func TestPlanAcceptsABackupWhoseScriptFails(t *testing.T) {
 	}
 }
 
+func TestPreferredNodeReturnsFromSomeFaultsWithoutPreemption(t *testing.T) {
+	edge := map[string]bool{"edge": true}
+	timers := Timers{Stays: edge, Preferred: edge, Pause: 2 * time.Second}
+	linkFault := Fault{Moves: true, Deafens: true}
+	for name, tt := range map[string]struct {
+		fault   Fault
+		lasts   time.Duration
+		returns bool
+	}{
+		"a handover":              {failoverFault, 6 * time.Second, true},
+		"a link fault in a pause": {linkFault, time.Second, true},
+		"a longer link fault":     {linkFault, 6 * time.Second, false},
+		"a crash":                 {Fault{Moves: true}, time.Second, false},
+	} {
+		p, err := NewPlan(tt.fault, nil, tt.lasts, timers, healthyStatus())
+		if returns := len(p.Stays) == 0; err != nil || returns != tt.returns {
+			t.Errorf("%s: the plan is %+v, %v", name, p, err)
+		}
+	}
+}
+
 func TestPlanWithoutPreemption(t *testing.T) {
 	notPreempting := Timers{Stays: map[string]bool{"edge": true}}
 	p, err := defaultPlan(failoverFault, notPreempting, healthyStatus())

@@ -124,7 +124,7 @@ const relayAllowance = 50 * time.Millisecond
 
 // timersOf returns the failover times of this node from the simulated elections.
 func timersOf(cfg *config.Config, elections []simulate.Outcome) Timers {
-	timers := Timers{Stays: map[string]bool{}, Preempts: map[string]bool{}}
+	timers := Timers{Stays: map[string]bool{}, Preempts: map[string]bool{}, Preferred: map[string]bool{}}
 	for i, o := range elections {
 		var untilRelay time.Duration
 		if cfg.VRRP[i].PauseAfterTakeover() > 0 {
@@ -142,6 +142,7 @@ func timersOf(cfg *config.Config, elections []simulate.Outcome) Timers {
 		timers.Pause = max(timers.Pause, cfg.VRRP[i].PauseTimeout())
 		timers.Preempts[o.VRRP] = !o.FirstStays
 		timers.Stays[o.VRRP] = o.FirstStays || o.Winner != cfg.Node
+		timers.Preferred[o.VRRP] = o.Winner == cfg.Node
 	}
 	// Without services, clients connect to a program on the node itself, and the other node can't continue those
 	// connections.
