@@ -59,9 +59,8 @@ func TestOperatorCommands(t *testing.T) {
 			args:    "failover",
 			backend: operatorBackend{failover: api.FailoverResult{Done: true, Handovers: []api.Handover{handover}}},
 			want:    exitDone,
-			stdout: "edge: handed over to lvs2 in 710ms; it stays there until you run haldir failback or restart " +
-				"haldir here\n",
-			asked: "{Routers:[] Shutdown:false Force:false}",
+			stdout:  "edge: handed over to lvs2 in 710ms; it stays there until you run haldir failback\n",
+			asked:   "{Routers:[] Shutdown:false Force:false}",
 		},
 		{
 			name: "shutdown",
@@ -152,7 +151,7 @@ func TestOperatorCommands(t *testing.T) {
 				Handovers: []api.Handover{handover},
 			}},
 			want:   exitDone,
-			stdout: "haldir here\nin maintenance: this node will not become master until haldir maintenance off\n",
+			stdout: "haldir failback\nin maintenance: this node will not become master until haldir maintenance off\n",
 			asked:  "{On:true Reason:disk Force:false For:0 Node:}",
 		},
 		{

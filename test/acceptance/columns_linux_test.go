@@ -7,7 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/test/acceptance/internal/judge"
 )
 
-// column is an event in the life of a pair. It ends with the preferred node as master.
+// column is an event in the life of a pair. Except for a peak, it ends with the preferred node as master.
 type column struct {
 	name string
 	fits func(recipe) bool // nil if it fits all rows
@@ -38,13 +38,13 @@ var columns = []column{
 	}},
 	{name: "maintenance", play: func(c *cell) {
 		c.planned("maintenance on", c.on(c.backup).but(judge.Exposed), c.command(c.master, "haldir maintenance on"))
-		c.planned("maintenance off", c.back(), c.command(c.master, "haldir maintenance off"))
+		c.rejoins(c.planned, "maintenance off", c.command(c.master, "haldir maintenance off"))
 	}},
 	{name: "restart", play: func(c *cell) {
 		c.planned("stop the backup", c.on(c.master).but(judge.Exposed), func() { c.expectSuccess(c.backup.haldir.Stop()) })
 		c.planned("start it", c.on(c.master), c.backup.haldir.Start)
 		c.planned("stop the master", c.on(c.backup).but(judge.Exposed), func() { c.expectSuccess(c.master.haldir.Stop()) })
-		c.planned("start it", c.back(), c.master.haldir.Start)
+		c.rejoins(c.planned, "start it", c.master.haldir.Start)
 	}},
 	{name: "upgrade", old: true, play: func(c *cell) {
 		c.planned("upgrade the backup", c.on(c.master), func() { c.upgrade(c.backup) })
@@ -67,11 +67,11 @@ var columns = []column{
 
 	{name: "crash", play: func(c *cell) {
 		c.masterFails("the master crashes", c.master.LosePower)
-		c.recovery("it boots", c.back(), c.master.boot)
+		c.rejoins(c.recovery, "it boots", c.master.boot)
 	}},
 	{name: "cable", play: func(c *cell) {
 		c.masterFails("the master's cable is pulled", func() { c.master.PullCable("eth0") })
-		c.recovery("it is plugged in", c.back(), func() { c.master.RestoreCable("eth0") })
+		c.rejoins(c.recovery, "it is plugged in", func() { c.master.RestoreCable("eth0") })
 	}},
 	{name: "stall", play: func(c *cell) {
 		const name = "the master stalls for a second"

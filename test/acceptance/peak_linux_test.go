@@ -26,7 +26,7 @@ const (
 
 // swingsInAPeak reports whether the preferred node can return before the tracker of the other one has failed too.
 func (r recipe) swingsInAPeak() bool {
-	return r.proxies() && r.checksAnswers() && r.router().PreemptDelay == 0
+	return r.proxies() && r.checksAnswers() && r.router().Preempt && r.router().PreemptDelay == 0
 }
 
 // mostSwings returns how often the timers let the address move in a time. Each round trip takes the timeouts of the
@@ -51,6 +51,9 @@ func (c *cell) peakAtProxies() {
 	if c.checksAnswers() {
 		cost.MovesBreak = true
 		during = c.onEither().withDetour(0, 3).within(peakSettles).but(judge.Impaired)
+		if !c.router().Preempt {
+			after = c.onEither()
+		}
 		after = after.within(max(c.comeback(), slowWarning))
 	}
 	if c.swingsInAPeak() {

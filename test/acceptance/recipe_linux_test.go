@@ -89,13 +89,28 @@ func (r recipe) checks() (all []config.Check) {
 		return r.config.Services[0].Checks
 	}
 	for _, t := range r.router().Track {
-		all = append(all, *t.Check)
+		if t.Kind != config.TrackProcess {
+			all = append(all, *t.Check)
+		}
 	}
 	return all
 }
 
-// check returns the check that finds a failure first.
-func (r recipe) check() config.Check { return r.checks()[0] }
+// check returns the check that finds a hang first: the first one that sends a request, if a proxy has any.
+func (r recipe) check() config.Check {
+	checks := r.checks()
+	if r.proxies() {
+		if i := slices.IndexFunc(checks, func(c config.Check) bool { return c.Type != "tcp" }); i >= 0 {
+			return checks[i]
+		}
+	}
+	return checks[0]
+}
+
+// tracksProcess reports whether the nodes notice immediately that their proxy has exited.
+func (r recipe) tracksProcess() bool {
+	return slices.ContainsFunc(r.router().Track, func(t config.Tracker) bool { return t.Kind == config.TrackProcess })
+}
 
 // checksAnswers reports whether that check sends a request, and does not only connect.
 func (r recipe) checksAnswers() bool { return r.check().Type != "tcp" }

@@ -10,8 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/test/acceptance/internal/judge"
 )
 
 // site has the machines of a recipe, with the addresses of the manual. The clients are behind a router.
@@ -82,7 +84,16 @@ func (s *site) build() {
 		s.backup.write("pair.key", key)
 	}
 	s.master.start()
+	if !s.router().Preempt { // the first master stays
+		testenv.Await(s, "the preferred node to become master", s.hasHolder)
+	}
 	s.backup.start()
+}
+
+// hasHolder reports whether a node holds the VIP.
+func (s *site) hasHolder() (held bool) {
+	s.recorder.with(func(r *judge.Record) { held = len(r.Holders(s.recorder.now())) > 0 })
+	return held
 }
 
 func (s *site) nodes() []*host {

@@ -11,6 +11,17 @@ import (
 // back returns the effect that the preferred node takes the address again by itself.
 func (c *cell) back() effect { return c.on(c.master).within(c.comeback()) }
 
+// rejoins is a step that makes the preferred node fit again, and that ends with it as master. Without preemption, the
+// address has to stay where it is until the operator asks for it.
+func (c *cell) rejoins(step func(string, effect, func()), name string, action func()) {
+	if c.router().Preempt {
+		step(name, c.back(), action)
+		return
+	}
+	step(name, c.on(c.backup).within(c.comeback()), action)
+	c.failback()
+}
+
 func (c *cell) failover() {
 	c.planned("failover", c.on(c.backup), c.command(c.master, "haldir failover"))
 }
@@ -53,7 +64,7 @@ func (c *cell) serverFails(name string, outage time.Duration, action func()) {
 // serverReturns ends what serverFails has begun.
 func (c *cell) serverReturns(name string, action func()) {
 	if c.proxies() {
-		c.recovery(name, c.back(), action)
+		c.rejoins(c.recovery, name, action)
 	} else {
 		c.recovery(name, c.on(c.master).with(c.victim()).within(c.rise()), action)
 	}

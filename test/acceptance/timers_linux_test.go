@@ -12,6 +12,9 @@ import (
 
 // These times follow the manual. None comes from a function of the product, where a mistake would widen the bound.
 
+// immediately leaves an outage only the margin. To the judge, zero would mean that no connection may break.
+const immediately = time.Nanosecond
+
 // takeover returns how long the backup may take to replace a silent master.
 func (r recipe) takeover() time.Duration {
 	return 3*r.router().Interval + r.skew()
@@ -25,6 +28,9 @@ func (r recipe) skew() time.Duration {
 
 // afterDeath returns how long the pair may take to replace a proxy or a real server that refuses connections.
 func (r recipe) afterDeath() time.Duration {
+	if r.tracksProcess() {
+		return immediately + r.afterVerdict()
+	}
 	c := r.check()
 	return c.Every + time.Duration(c.Fall-1)*everyDoubt(c) + r.afterVerdict()
 }
@@ -58,7 +64,8 @@ func (r recipe) dampedRise() time.Duration {
 	return c.Every + time.Duration(mostDamping*c.Rise-1)*everyDoubt(c)
 }
 
-// comeback returns how long the preferred node may take to get the address again, once nothing is wrong with it.
+// comeback returns how long the preferred node may take to get the address again, or to be ready for it,
+// once nothing is wrong with it.
 func (r recipe) comeback() time.Duration {
 	const listening = time.Second // after a boot, or when a link comes up
 	return r.rise() + listening + r.router().PreemptDelay + r.takeover()
@@ -77,10 +84,11 @@ func TestBoundsAreTheTimesOfTheManual(t *testing.T) {
 		most         time.Duration
 	}{
 		{"quick-start", recipe.takeover, "README.md", "takes over 0.36 s after a crash", 365 * ms},
-		{"quick-start", recipe.afterDeath, "docs/tracking.md", "a closed port within about a second", 1000 * ms},
+		{"quick-start", recipe.afterDeath, "docs/tracking.md", "| Exits or crashes | Immediately |", immediately},
+		{"quick-start", recipe.afterSilence, "docs/tracking.md", "| Hangs | Within 4 s |", 4000 * ms},
 		{"ufw", recipe.takeover, production, "a takeover after 0.36 s", 365 * ms},
-		{"ufw", recipe.afterDeath, production, "a dead proxy within about a second", 1000 * ms},
-		{"ufw", recipe.afterSilence, production, "one that hangs within four", 4000 * ms},
+		{"ufw", recipe.afterDeath, production, "a dead proxy immediately", immediately},
+		{"ufw", recipe.afterSilence, production, "one that hangs within 4 s", 4000 * ms},
 		{"dr", recipe.takeover, "docs/vrrp.md", "a takeover takes 3.6 s", 3650 * ms},
 		{"dr", recipe.afterSilence, "docs/healthchecks.md", "a dead server leaves within about five seconds", 5000 * ms},
 	} {

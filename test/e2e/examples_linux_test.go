@@ -53,8 +53,8 @@ func TestExamplesFollowTheirServer(t *testing.T) {
 			}
 			test.serve(lan, "lvs2")
 			lan.startHaldir("lvs1", file)
-			lan.startHaldir("lvs2", file)
 			lan.awaitHolder("lvs1", "lvs2")
+			lan.startHaldir("lvs2", file)
 			fail()
 			lan.awaitHolder("lvs2", "lvs1")
 		})
@@ -106,8 +106,8 @@ func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 	end := lan.startHAProxy("lvs1")
 	kill := lan.startHAProxy("lvs2")
 	lan.startHaldir("lvs1", file)
-	lan.startHaldir("lvs2", file)
 	lan.awaitHolder("lvs1", "lvs2")
+	lan.startHaldir("lvs2", file)
 	awaitStatus := func(want string) {
 		t.Helper()
 		for _, node := range []string{"lvs1", "lvs2"} {
@@ -128,8 +128,8 @@ func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 
 	kill()
 	awaitStatus("Not served: lvs2 holds 192.0.2.100, " +
-		"but haproxy is down there. " +
-		"Remedy: start or fix the service for port 80 on lvs2")
+		"but process haproxy is down there. " +
+		"Remedy: start haproxy on lvs2")
 	if !lan.holdsAlone("lvs2", "lvs1") {
 		t.Error("the address did not stay on lvs2")
 	}
@@ -137,7 +137,7 @@ func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 	awaitStatus("Not redundant: lvs2 serves, but haproxy is down on lvs1.")
 	end()
 	lan.startHAProxy("lvs1")
-	awaitStatus("OK: lvs2 serves, lvs1 can take over.") // during preempt_delay
+	awaitStatus("OK: lvs2 serves, lvs1 can take over.")
 	lan.hosts["lvs2"].Run("haldir failback")
 	lan.awaitHolder("lvs1", "lvs2")
 	awaitStatus("OK: lvs1 serves, lvs2 can take over.")
@@ -204,6 +204,7 @@ func TestExampleOfACloud(t *testing.T) {
 			"10.0.0.3", "192.0.2.2",
 		)
 		lan.startHaldir(node, adapt.Replace(text))
+		lan.awaitHolder("lvs1", "lvs2")
 	}
 	awaitOwner := func(server string) {
 		t.Helper()

@@ -29,6 +29,7 @@ func TestHAProxyRecipeLosesNoRequest(t *testing.T) {
 	advice := blockWith(t, page, "# in the defaults")
 	home := lan.writeProxyNode("lvs1", config, advice)
 	first := lan.boot("lvs1", home)
+	lan.awaitHolder("lvs1", "lvs2")
 	second := lan.boot("lvs2", lan.writeProxyNode("lvs2", config, advice))
 
 	handOver := func(what, from string, cause func()) {
@@ -48,12 +49,22 @@ func TestHAProxyRecipeLosesNoRequest(t *testing.T) {
 
 	first.awaitStatus("lvs2 can take over")
 	handOver("stop", "lvs1", func() { first.systemctl("stop", "--no-block", "haldir") })
-	handOver("start", "lvs2", func() { first.systemctl("start", "haldir") })
+	failBack := func() {
+		first.awaitStatus("lvs1 can take over")
+		first.haldir("failback")
+	}
+	handOver("start", "lvs2", func() {
+		first.systemctl("start", "haldir")
+		failBack()
+	})
 
 	first.awaitStatus("lvs2 can take over")
 	handOver("shutdown", "lvs1", func() { first.systemctl("exit", "--no-block") })
 	testenv.Await(t, "the end of the shutdown", first.ended)
-	handOver("boot", "lvs2", func() { first = lan.boot("lvs1", home) })
+	handOver("boot", "lvs2", func() {
+		first = lan.boot("lvs1", home)
+		failBack()
+	})
 
 	for _, node := range []*container{first, second} {
 		restarts := node.systemctl("show", "haproxy", "--property=NRestarts")

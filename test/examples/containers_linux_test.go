@@ -131,7 +131,7 @@ func (p *containerPair) start() {
 	p.Log("the pair is OK")
 }
 
-// returnToWeb1 waits until the pair is healthy and web1 serves. It does not wait for the preempt_delay.
+// returnToWeb1 waits until the pair is healthy and web1 serves.
 func (p *containerPair) returnToWeb1() {
 	p.Helper()
 	status := p.sentence("docker exec haldir")

@@ -44,6 +44,7 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 		h.Write("/etc/haproxy/haproxy.cfg",
 			"frontend web\n mode http\n bind *:80\n http-request return status 200\n", 0o644)
 		h.run("systemctl start haproxy; systemctl start haldir")
+		lvs1.awaitVIP()
 	}
 	awaitHealthy := func() {
 		t.Helper()
@@ -55,7 +56,7 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 		testenv.Commands(t, "docs/troubleshooting.md", "haldir doctor"),
 		testenv.Commands(t, "docs/operation.md", "haldir status"),
 		testenv.Commands(t, "docs/operation.md", "haldir failover"),
-		testenv.Commands(t, "docs/operation.md", "haldir maintenance"),
+		testenv.Commands(t, "docs/operation.md", "haldir maintenance") + "haldir failback\n",
 		testenv.Commands(t, "docs/operation.md", "haldir events"),
 		testenv.Commands(t, "docs/metrics.md", "haldir status --check"),
 		testenv.Commands(t, "docs/doctor.md", "haldir doctor"),

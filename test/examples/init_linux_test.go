@@ -69,6 +69,9 @@ func (s *site) followStep(step initStep) {
 	for _, h := range s.hostsFor(step) {
 		for _, command := range step.commands {
 			h.paste(command)
+			if command == "systemctl enable --now haldir" {
+				s.hosts["web1"].awaitVIP()
+			}
 		}
 	}
 }

@@ -90,6 +90,7 @@ func (s *site) expectSilentPair(file string) {
 		h.Write(testsite.ConfigPath, file, 0o644)
 		h.expect("haldir check --director --json", []string{`"warnings": [],`})
 		h.run("systemctl start haldir")
+		nodes[0].awaitVIP()
 	}
 	for _, h := range nodes {
 		h.expect("haldir status", []string{"OK: web1 serves, web2 can take over."})
@@ -97,5 +98,5 @@ func (s *site) expectSilentPair(file string) {
 			return err == nil && !strings.Contains(out, `"firewall-`) && !strings.Contains(out, "one-family")
 		})
 	}
-	nodes[0].run("sed -i '/preempt_delay/s/30s/10s/' " + testsite.ConfigPath + "; haldir reload --pair; haldir confirm")
+	nodes[0].run("sed -i '/^linger/s/30s/45s/' " + testsite.ConfigPath + "; haldir reload --pair; haldir confirm")
 }

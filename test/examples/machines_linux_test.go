@@ -233,7 +233,7 @@ func (p *production) follow(page string) {
 		case strings.Contains(b.Text, "web1,web2# haldir doctor"):
 			p.followBlock(b)
 			p.planned("the remedies", p.followAdvice)
-			// The page lists these last, but the alerts and the shorter preempt_delay should be there for what follows.
+			// The page lists these last, but the alerts should be there for what follows.
 			for _, extra := range optional {
 				extra.Text = withOrWithoutClients(extra.Text)
 				p.followBlock(extra)

@@ -31,7 +31,10 @@ func TestLVSGuideHasTheSharedSteps(t *testing.T) {
 		if borrowed || slices.Contains(proxyOnly, b.Section) || b.InitCommand() != "" {
 			continue
 		}
-		i := slices.IndexFunc(own, func(o testenv.Block) bool { return o.Text == withOrWithoutClients(b.Text) })
+		// An LVS pair preempts, so it needs no failback.
+		const failback = "OK: web2 serves, web1 can take over.\nweb1# haldir failback\nweb1# haldir status\n"
+		want := withOrWithoutClients(strings.Replace(b.Text, failback, "", 1))
+		i := slices.IndexFunc(own, func(o testenv.Block) bool { return o.Text == want })
 		if i <= previous {
 			t.Errorf("the LVS guide lacks this block or has it out of order:\n%s", b.Text)
 		}
@@ -84,7 +87,7 @@ func TestGoingToProduction(t *testing.T) {
 	}
 	monitor.serveChat()
 	s.follow("docs/production.md")
-	web2.expect("cat /etc/haldir/haldir.toml", []string{`preempt_delay = "10s"`})
+	web2.expect("cat /etc/haldir/haldir.toml", []string{`linger = "45s"`})
 	monitor.expectTestAlarm("docs/production.md")
 	monitor.await("curl -s --noproxy '*' localhost:9090/api/v1/rules | grep -o HaldirNotServed", "HaldirNotServed")
 	monitor.await("curl -s --noproxy '*' -o /dev/null -w '%{http_code}' 192.0.2.100", "200")

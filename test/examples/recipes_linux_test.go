@@ -48,7 +48,8 @@ func newRecipePair(t *testing.T, prefix string, programs ...string) recipePair {
 
 func (p recipePair) nodes() []host { return []host{p.first, p.second} }
 
-// startOnLAN puts all hosts on one network, and starts the usual pair. Its tracker checks port 80.
+// startOnLAN puts all hosts on one network, and starts the usual pair. Its tracker checks port 80. It preempts,
+// so that the first node ends up as master whichever server starts first.
 func (p recipePair) startOnLAN() {
 	p.first.plug("eth0", "lan", "192.0.2.2/24")
 	p.second.plug("eth0", "lan", "192.0.2.3/24")
@@ -56,7 +57,7 @@ func (p recipePair) startOnLAN() {
 	config := testenv.WithKeys(p, testenv.Page(p, "etc/examples/proxy-pair.toml"),
 		fmt.Sprintf("priority = { %s = 150, %s = 100 }\n", p.first.name, p.second.name)+
 			`track = [{ check = { port = 80 }, every = "300ms" }]`+"\n"+
-			`preempt_delay = "1s"`+"\n")
+			"preempt = true\n") + `preempt_delay = "1s"` + "\n"
 	for _, h := range p.nodes() {
 		h.Write(testsite.ConfigPath, config, 0o644)
 		h.run("systemctl start haldir")

@@ -69,6 +69,12 @@ func (h host) startExample(example string) {
 	h.Start("haldir run")
 }
 
+// awaitVIP waits until the host is master. Without preemption, that's what makes it the first one.
+func (h host) awaitVIP() {
+	h.site.Helper()
+	h.await("ip -o address show | grep -E ' (192.0.2.100|2001:db8::100)/'", "")
+}
+
 // await waits until a script succeeds, and its output begins with a text.
 func (h host) await(script, beginning string) {
 	h.site.Helper()

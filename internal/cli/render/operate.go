@@ -21,8 +21,7 @@ func Handovers(all []api.Handover) string {
 		case h.Taken:
 			fmt.Fprintf(&b, "%s: taken back in %s\n", h.Router, took)
 		case h.AwaitsFailback:
-			fmt.Fprintf(&b, "%s: handed over to %s in %s; it stays there until you run haldir failback or restart "+
-				"haldir here\n",
+			fmt.Fprintf(&b, "%s: handed over to %s in %s; it stays there until you run haldir failback\n",
 				h.Router, successor, took)
 		default:
 			fmt.Fprintf(&b, "%s: handed over to %s in %s\n", h.Router, successor, took)

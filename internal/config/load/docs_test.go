@@ -125,7 +125,7 @@ func TestREADME(t *testing.T) {
 		}
 	}
 	c := loadText(t, examples[0], on)
-	tracker := c.VRRP[0].Track[0]
+	tracker := c.VRRP[0].Track[1] // the port check
 	timeToNotice := time.Duration(tracker.Check.Fall) * tracker.Check.Every
 	if !c.KnowsServers(c.VRRP[0]) || timeToNotice > time.Second {
 		t.Errorf("the tracker %v does not notice within a second that the proxy does not answer", tracker)
@@ -202,7 +202,7 @@ func TestSettingsAfterAnImport(t *testing.T) {
 
 	file := withoutSettings(t, imported, regexp.MustCompile("replace the `\\w+` line").FindString(section)) + additions[0]
 	c := loadText(t, file, testHost())
-	if v := c.VRRP[0]; v.Linger == 0 || v.PreemptDelay == 0 || !c.KeepsIfAllDown(v) || !c.KnowsServers(v) {
+	if v := c.VRRP[0]; v.Linger == 0 || v.Preempt || !c.KeepsIfAllDown(v) || !c.KnowsServers(v) {
 		t.Errorf("a setting from the quick start is missing in:\n%s", file)
 	}
 
@@ -230,12 +230,6 @@ func TestUnitsOnTopOfTheQuickStart(t *testing.T) {
 		file = withoutSettings(t, file, instruction)
 		expectValid()
 	}
-	forWireGuard := regexp.MustCompile("replace (`\\w+`) with `(.+?)`").FindStringSubmatch(page)
-	if forWireGuard == nil {
-		t.Fatal("the page doesn't say which setting to replace for WireGuard")
-	}
-	file = withoutSettings(t, file, forWireGuard[1]) + forWireGuard[2] + "\n"
-	expectValid()
 }
 
 // TestComingFromPacemaker loads the example in that section of docs/scripts.md.

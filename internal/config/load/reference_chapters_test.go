@@ -119,7 +119,8 @@ func trackerKeys() []key {
 			name:   "process",
 			kind:   custom("a process name, without a path"),
 			sample: `"haproxy"`,
-			help:   "Tracks a process on this node by name, and is up while that process is running.",
+			help: "Tracks a process on this node by name, and is up while that process is running. " +
+				"Haldir notices an exit immediately, or before Linux 5.3, at the next check.",
 		},
 		{
 			name:   "arguments",
