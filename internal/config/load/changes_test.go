@@ -135,7 +135,11 @@ func TestChangesUseTheKeysOfTheFile(t *testing.T) {
 		"no check": {
 			old:  `check = {`,
 			next: "#",
-			want: []string{web + ": check removed"},
+			want: []string{
+				web + ": on_failure: drain (default) -> remove",
+				web + ": panic: 1% (default) -> 0%",
+				web + ": check removed",
+			},
 		},
 		"a word": {
 			old:  `listen =`,

@@ -56,7 +56,7 @@ func TestDocumentedStandby(t *testing.T) {
 	_, section, _ := strings.Cut(testenv.Page(t, "docs/ipvs.md"), "## One server at a time")
 	c := loadText(t, minimal+captures(serviceExample, section)[0], testHost())
 	s := c.Services[0]
-	if len(s.Real) != 1 || s.Pool.Sorry == nil || s.Pool.Drain != 0 || len(c.Warnings) > 0 {
+	if len(s.Real) != 1 || !s.Pool.Derived.CutsSorry || len(c.Warnings) > 0 {
 		t.Errorf("the service is %+v, with the warnings %v", s, c.Warnings)
 	}
 }

@@ -233,12 +233,16 @@ var serviceKeys = newSection("[[service]]",
 		preset: `"remove"`,
 		sample: `"drain"`,
 		ptr:    ptrOf(func(s *config.Service) *string { return (*string)(&s.Pool.OnFailure) }),
+		value:  valueOf(func(s *config.Service) any { return string(s.Pool.AsWritten().OnFailure) }),
+		parts:  valueOf(shownOnFailure),
 		help: "What happens to a real server's existing connections when it goes down. It gets no new connections " +
 			"in any case.\n\n" +
 			"* \"remove\" cuts them, so that clients reconnect to another server.\n" +
 			"* \"drain\" lets TCP connections continue for the time set in `drain`, unless the host has stopped " +
 			"responding altogether.\n" +
-			`* "quiesce" keeps them indefinitely.`,
+			"* \"quiesce\" keeps them indefinitely.\n\n" +
+			"Web services, which have an HTTP check on a port that clients use, default to \"drain\" for at most a " +
+			"minute (see docs/ipvs.md).",
 	},
 	key{
 		name:   "slow_start",
@@ -256,11 +260,15 @@ var serviceKeys = newSection("[[service]]",
 		preset: `"0%"`,
 		sample: `"50%"`,
 		ptr:    ptrOf(func(s *config.Service) *uint8 { return &s.Pool.Panic }),
+		value:  valueOf(func(s *config.Service) any { return fmt.Sprintf("%d%%", s.Pool.AsWritten().Panic) }),
+		parts:  valueOf(shownPanic),
 		form:   `a percentage from "1%" to "100%", or "0%" to turn it off`,
 		help: "Guards against a faulty health check taking out most of the pool. If the servers that aren't down " +
 			"make up less than this share of the total weight, haldir assumes that the checks are wrong and keeps " +
-			`the failing servers in the pool. With "1%", that only happens when no server is up. If the service has ` +
-			"also lost quorum, haldir still reports that, and a sorry server takes precedence.",
+			`the failing servers in the pool, unless they were already dead. With "1%", that only happens when no ` +
+			"server is up. If the service has also lost quorum, haldir still reports that, and a sorry server takes " +
+			`precedence. Web services, which have an HTTP check on a port that clients use, default to "1%" (see ` +
+			"docs/ipvs.md).",
 	},
 	key{
 		name:   "drain",
@@ -268,9 +276,11 @@ var serviceKeys = newSection("[[service]]",
 		preset: `"5m"`,
 		sample: `"1h"`,
 		ptr:    ptrOf(func(s *config.Service) *time.Duration { return &s.Pool.Drain }),
+		parts:  valueOf(shownDrain),
 		help: "How long a real server's existing connections may continue once it stops getting new ones. This " +
 			"applies when you remove the server from the config, when you run `haldir drain`, and when it fails with " +
-			`on_failure = "drain".`,
+			`on_failure = "drain". A sorry server that's no longer needed only drains if you set this, or if the ` +
+			"service has an HTTP check on a port that clients use.",
 	},
 	key{
 		name:   "load",

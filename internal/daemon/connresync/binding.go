@@ -36,7 +36,7 @@ type membership uint8
 const (
 	removed   membership = iota // removed by a reload, or a former sorry server; the old master may be draining it
 	unchecked                   // configured, but has no health check result yet
-	failed                      // configured, but failed or disabled
+	failed                      // configured, but failed or disabled, or a former sorry server that doesn't drain
 	loaded                      // in the IPVS table, possibly with weight 0
 )
 
@@ -67,7 +67,11 @@ func (s Selection) Bind(v nodeview.View, table ipvsctl.Table) *Binding {
 			drained: v.Now.Sub(role.Since) >= service.Pool.Drain,
 		}
 		entries := v.Pools[key].Entries
-		for i, real := range service.At(listen).Real {
+		here := service.At(listen)
+		if sorry := here.Pool.Sorry; sorry != nil && here.Pool.Derived.CutsSorry {
+			p.servers[desired.DestKey(*sorry, listen)] = failed
+		}
+		for i, real := range here.Real {
 			state := failed
 			if i >= len(entries) || entries[i].Health == healthcheck.Unknown {
 				state = unchecked

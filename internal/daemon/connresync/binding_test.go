@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
@@ -19,6 +20,9 @@ func TestOnlyFlowsOfServersThatHaveLeftThePoolMove(t *testing.T) {
 	s.Pool.Drain = drain
 	first, second := desired.DestKey(s.Real[0], s.Listen[0]), desired.DestKey(s.Real[1], s.Listen[0])
 	stranger := ipvsctl.DestKey{Address: netip.MustParseAddr("192.0.2.77"), Port: 80}
+	standby := ipvsctl.DestKey{Address: netip.MustParseAddr("192.0.2.19"), Port: 80}
+	s.Pool.Sorry = &config.Real{Address: standby.Address}
+	s.Pool.Derived.CutsSorry = true
 	serving := []ipvsctl.Dest{{Key: second, Weight: 1}}
 	allDraining := []ipvsctl.Dest{{Key: second}}
 	withWeight0 := []ipvsctl.Dest{{Key: first}, serving[0]}
@@ -36,6 +40,8 @@ func TestOnlyFlowsOfServersThatHaveLeftThePoolMove(t *testing.T) {
 		"draining":         {server: first, health: healthcheck.Up, dests: withWeight0, masterFor: time.Hour},
 		"not checked yet":  {server: first, health: healthcheck.Unknown, dests: serving, unsettled: true},
 		"no server serves": {server: first, health: healthcheck.Down, dests: allDraining, unsettled: true},
+		"a former standby": {server: standby, dests: serving, moves: true},
+		"a standby in use": {server: standby, dests: []ipvsctl.Dest{{Key: standby, Weight: 1}}},
 		"removed lately":   {server: stranger, dests: serving, masterFor: drain - time.Second, unsettled: true},
 		"removed long ago": {server: stranger, dests: serving, masterFor: drain, moves: true},
 	}

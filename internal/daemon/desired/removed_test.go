@@ -106,6 +106,33 @@ func TestSorryServerDrainsWhenTheQuorumReturns(t *testing.T) {
 	}
 }
 
+func TestStandbyIsCutWhenAnotherServerReplacesIt(t *testing.T) {
+	withSorry := func(sorry *config.Real) *config.Config {
+		c := configtest.Pair("lvs1")
+		c.Services[0].Pool = config.Pool{Quorum: 1, Sorry: sorry, Drain: time.Minute}
+		c.Services[0].Pool.Derived.CutsSorry = true
+		return c
+	}
+	in := Inputs{Config: withSorry(sorryServer), Roles: master(), Health: healthOfWeb(failing, failing), Now: noon}
+	was := Compute(in)
+
+	in.Pools = was.Pools
+	in.Health = healthOfWeb(passing, failing)
+	state, draining, _ := in.ComputeNext(was.Table)
+	if got := weightIn(state.Table, dest("101")); got != absent || len(draining) > 0 {
+		t.Errorf("after the primary's return, the standby has weight %d, and %d drain", got, len(draining))
+	}
+
+	probes := NewProbes(in.Config)
+	other := withSorry(&config.Real{Address: dest("102").Address})
+	if got := probes.Removed(was.Table, in.Config, other, in.Roles, noon); len(got) > 0 {
+		t.Errorf("%+v drains, although a reload has replaced it", got)
+	}
+	if got := probes.Removed(was.Table, in.Config, &config.Config{}, in.Roles, noon); len(got) != 1 {
+		t.Errorf("%d servers drain when the service is removed, want the standby", len(got))
+	}
+}
+
 func TestRemovedServerIsDrainedWithoutConnections(t *testing.T) {
 	removed := removeSecond(func(*config.Config) {}).Removed[0]
 	for name, test := range map[string]struct {

@@ -28,7 +28,8 @@ func whyNotFollowed(running, next *config.Config, theirs string, replaced []stri
 	}
 	digestHidesChange := running.Digest() == next.Digest() && len(load.Changes(running, next)) > 0
 	if digestHidesChange {
-		return "it is away, and would not notice a change of only [api] or [checks]" + phrase.Remedy(alone)
+		return "it is away, and would not notice a change of only [api] or [checks], " +
+			"or of a default that depends on other settings" + phrase.Remedy(alone)
 	}
 	wouldRunNext := theirs == next.Digest() || slices.Contains(replaced, theirs)
 	if !wouldRunNext {
