@@ -297,8 +297,10 @@ func members(buffer []member, s *config.Service, listen netip.AddrPort, in *Inpu
 		out[i].health = cmp.Or(verdict.Status, healthcheck.Unknown)
 		out[i].share = verdict.Share
 		out[i].silent = verdict.Silent
+		out[i].refuses = verdict.Reason == healthcheck.ReasonRefused && s.ChecksOnlyClientPorts(s.Real[i])
+		out[i].since = verdict.Since
 		if len(in.Failed) > 0 {
-			out[i].cutAt = in.Failed.cutAt(ServiceKey(*s, listen), DestKey(s.Real[i], listen))
+			out[i].cutAt, out[i].keptOut = in.Failed.cutAt(ServiceKey(*s, listen), DestKey(s.Real[i], listen))
 		}
 		if id := in.Probes.ReachOf(s, i, listen); id != "" {
 			out[i].reach = Answers(in.Health[id])

@@ -10,12 +10,14 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// FailedDest is a real server that's draining because it failed its health checks, with on_failure = "drain". It stays
-// listed past its deadline until it recovers, so that the drain doesn't start again.
+// FailedDest is a real server that gets no new connections because it failed its health checks, in a pool that drains
+// such servers or can panic. It stays listed until it recovers or a panic uses it, so that its drain doesn't start again
+// and a panic knows that it has had no clients.
 type FailedDest struct {
 	Service ipvsctl.ServiceKey `json:"service"`
 	Dest    ipvsctl.DestKey    `json:"dest"`
-	// CutAt is the deadline at which the server leaves the IPVS table, cutting any remaining connections.
+	// CutAt is the deadline at which the server leaves the IPVS table, cutting any remaining connections. It's zero
+	// unless on_failure is "drain".
 	CutAt time.Time `json:"cut_at"`
 }
 
@@ -26,19 +28,19 @@ func (f FailedDest) compare(other FailedDest) int {
 // FailedDests is a list of failed real servers, sorted by service and then by server for binary search.
 type FailedDests []FailedDest
 
-// cutAt returns the end of a server's drain, or zero if the server is not listed.
-func (all FailedDests) cutAt(service ipvsctl.ServiceKey, dest ipvsctl.DestKey) time.Time {
+// cutAt returns the end of a server's drain, or zero if it has none, and whether the server is listed.
+func (all FailedDests) cutAt(service ipvsctl.ServiceKey, dest ipvsctl.DestKey) (end time.Time, listed bool) {
 	i, found := slices.BinarySearchFunc(all, FailedDest{Service: service, Dest: dest}, FailedDest.compare)
 	if !found {
-		return time.Time{}
+		return time.Time{}, false
 	}
-	return all[i].CutAt
+	return all[i].CutAt, true
 }
 
-// failedDests returns the real servers in a pool that are draining after a failure, or have finished doing so.
+// failedDests returns the real servers in a pool that belong in FailedDests.
 func failedDests(s *config.Service, listen netip.AddrPort, pool Pool) (failed []FailedDest) {
 	for i, entry := range pool.Entries {
-		if !entry.CutAt.IsZero() {
+		if entry.KeptOut || !entry.CutAt.IsZero() {
 			dest := FailedDest{Service: ServiceKey(*s, listen), Dest: DestKey(s.Real[i], listen), CutAt: entry.CutAt}
 			failed = append(failed, dest)
 		}

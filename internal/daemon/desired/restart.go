@@ -10,8 +10,8 @@ import (
 )
 
 // AdoptPool adds an "up" verdict to health for each real server that's in the kernel's table but has no verdict yet.
-// Otherwise a restart or reload would drop it from its pool until it's checked. Servers listed in failed are skipped,
-// because they're only in the table to drain.
+// Otherwise a restart or reload would drop it from its pool until it's checked. Servers with a deadline in failed are
+// skipped, because they're only in the table to drain.
 func (p *Probes) AdoptPool(
 	services []config.Service,
 	live ipvsctl.LiveTable,
@@ -24,7 +24,8 @@ func (p *Probes) AdoptPool(
 		service, _ := live.Find(ServiceKey(s, listen))
 		for _, real := range s.Real {
 			dest := DestKey(real, listen)
-			drains := !failed.cutAt(service.Key, dest).IsZero()
+			cutAt, _ := failed.cutAt(service.Key, dest)
+			drains := !cutAt.IsZero()
 			if FindDest(service, dest) == nil || drains {
 				continue
 			}
