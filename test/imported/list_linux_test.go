@@ -33,7 +33,6 @@ type allowance struct {
 const (
 	timesOfChecks = "unusual check timers"
 	removedServer = "a reload removes a server"
-	sorryOfPool   = "the sorry server of a pool"
 	lostQuorum    = "a lost quorum"
 	someInhibited = "inhibit for some servers"
 	unheldAddress = "an address without an instance"
@@ -90,7 +89,7 @@ var allowances = []allowance{
 	{name: "too much hysteresis", note: "never reaches the quorum", hide: hideServers},
 	{name: timesOfChecks, note: "became "},
 	{name: someInhibited, note: "applies to a whole service"},
-	{name: sorryOfPool, note: "where keepalived cuts them"},
+	{name: "the sorry server of a web pool", note: "where keepalived cuts them", unseen: true},
 	{name: "an inhibited sorry server", note: "although it is inhibited", unseen: true},
 	{name: "weight 0 with persistence", note: "expire_quiescent_template", unseen: true}, // see sticky_linux_test.go
 	{

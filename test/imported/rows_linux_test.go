@@ -442,7 +442,7 @@ func talkingRows() []row {
 		talking("a standby with inhibit", "", sorry+";sorry_server_inhibit", first),
 		talking("inhibit before the standby", "", "sorry_server_inhibit;"+sorry, first),
 		talking("inhibit for a server and its standby", "", "inhibit_on_failure;"+sorry, first),
-		talking("a pool with a sorry server", sorryOfPool, sorry, first, second),
+		talking("a pool with a sorry server", "", sorry, first, second),
 		talking("a quorum", lostQuorum, sorry+";sorry_server_inhibit;quorum 3", checked(steadyServer, "weight 2"), second),
 		talking("inhibit for one server", someInhibited, "", first, checked(serverB, "inhibit_on_failure")),
 		removed,

@@ -39,6 +39,9 @@ func (t *translator) pool(s *statement, svc *service, sorry *server) {
 	}
 
 	t.onFailure(s, svc)
+	if sorry == nil {
+		t.reportPanic(s, svc)
+	}
 	keeps := t.after(s, s.all("sorry_server"), "sorry_server", "sorry_server_inhibit")
 	if sorry != nil {
 		t.setSorry(svc, sorry, len(keeps) > 0)
@@ -114,9 +117,9 @@ func (t *translator) onFailure(s *statement, svc *service) {
 
 // reportCut adds a note for a service whose failed servers lose TCP connections that keepalived might keep.
 func (t *translator) reportCut(s *statement, svc *service) {
-	isTCP := svc.item("protocol") == nil // the default
 	checked := slices.ContainsFunc(svc.real, func(r *real) bool { return len(r.checks) > 0 })
-	if !isTCP || !checked || t.root == nil {
+	drains := svc.servesWeb() && config.AvoidsDrained(svc.scheduler)
+	if !svc.isTCP() || !checked || drains || t.root == nil {
 		return
 	}
 	advice := ""
@@ -126,6 +129,38 @@ func (t *translator) reportCut(s *statement, svc *service) {
 	t.notes.differs(s.Place, s.name,
 		"a server that fails its check loses its connections at once, while under keepalived they outlive "+
 			"a short removal%s", advice)
+}
+
+// reportPanic adds a note for a service that keeps using its servers by default when they all fail.
+func (t *translator) reportPanic(s *statement, svc *service) {
+	hasOtherCheck := func(r *real) bool {
+		return slices.ContainsFunc(r.checks, func(check *block) bool { return !svc.probesClientPort(check) })
+	}
+	if svc.servesWeb() && !slices.ContainsFunc(svc.real, hasOtherCheck) {
+		t.notes.differs(s.Place, s.name,
+			"if all its web servers fail their checks, they keep getting clients, because they may only be slow. "+
+				"panic = \"0%%\" refuses the clients instead")
+	}
+}
+
+func (svc *service) isTCP() bool { return svc.item("protocol") == nil } // the default
+
+// servesWeb predicts config.Service.ServesWeb for the translated service.
+func (svc *service) servesWeb() bool {
+	isWebCheck := func(check *block) bool {
+		isHTTP := slices.Contains([]string{`"http"`, `"https"`}, check.value("type"))
+		return isHTTP && svc.probesClientPort(check)
+	}
+	lacksCheck := func(r *real) bool { return !slices.ContainsFunc(r.checks, isWebCheck) }
+	return svc.isTCP() && !slices.ContainsFunc(svc.real, lacksCheck)
+}
+
+// probesClientPort reports whether a translated check connects to its real server on a port that clients use.
+func (svc *service) probesClientPort(check *block) bool {
+	connects := config.Check{Type: strings.Trim(check.value("type"), `"`)}.AsksServer()
+	port := check.value("port")
+	onListener := port == "" || strings.Contains(svc.value("listen"), ":"+port+`"`)
+	return connects && onListener && check.item("address") == nil
 }
 
 // setSorry adds the sorry server. The argument keeps is true if keepalived lets it keep its connections when the real
@@ -139,9 +174,11 @@ func (t *translator) setSorry(svc *service, sorry *server, keeps bool) {
 			"was left out, because it is also a real server, so clients are refused while all checks fail: "+
 				"to keep failed servers in the pool then, set panic = \"1%%\"")
 	case keeps:
+		svc.text(sorry.Place, "drain", "5m").comment = "also for the sorry server, when the real servers return"
 		t.notes.todo(sorry.Place, sorry.text(),
 			"now loses its last connections 5 minutes after the real servers have returned, "+
-				"although it is inhibited: for more time, set drain")
+				"although it is inhibited: for more time, raise drain")
+	case !svc.servesWeb(): // haldir cuts its connections too
 	case len(svc.real) == 1:
 		drain := svc.text(sorry.Place, "drain", "0s")
 		drain.comment = "one server at a time: its return cuts the sorry server's connections. haldir drain cuts at once too"

@@ -3,6 +3,10 @@ package keepalived
 import (
 	"strings"
 	"testing"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // Package test/imported compares these and many more virtual servers with the real keepalived.
@@ -43,12 +47,17 @@ func TestVirtualServers(t *testing.T) {
 			name: "the method of the sorry server", lines: sorry + "sorry_server_lvs_method NAT\n" + first,
 			want: `forward = "dr"`, says: "sorry_server 192.0.2.19 80: has the method NAT",
 		},
-		{name: "one server at a time", lines: sorry + first, want: "sorry = \"192.0.2.19\"\ndrain = \"0s\""},
+		{name: "one server at a time", lines: sorry + first, want: `sorry = "192.0.2.19"`, not: "drain"},
+		{name: "the sorry server of a pool", lines: sorry + first + second, not: "drain"},
+		{name: "one web server at a time", lines: sorry + firstWith(getsPage), want: `drain = "0s"`},
 		{
-			name: "the sorry server of a pool", lines: sorry + first + second, not: "drain",
-			says: "where keepalived cuts them",
+			name: "the sorry server of web servers", lines: sorry + firstWith(getsPage) + realServer("192.0.2.12 80", getsPage),
+			not: "drain", says: "where keepalived cuts them",
 		},
-		{name: "an inhibited standby", lines: sorry + "sorry_server_inhibit\n" + first, not: "drain", says: "set drain"},
+		{
+			name: "an inhibited standby", lines: sorry + "sorry_server_inhibit\n" + first,
+			want: `drain = "5m"`, says: "raise drain",
+		},
 		{
 			name: "the virtual address as the sorry server", lines: "sorry_server 192.0.2.1\n" + first,
 			want: `sorry = "local"`,
@@ -107,6 +116,25 @@ func TestLeftoverOfTheSampleTakesNoAddress(t *testing.T) {
 		announced := strings.Contains(report, "10.10.10.2: belongs to no vrrp_instance, so the master will now take it")
 		if !strings.Contains(text, "\n[[service]]") || announced != strings.Contains(text, "\nalso = ") {
 			t.Errorf("%s:\n%s\n%s", name, text, report)
+		}
+	}
+}
+
+const getsPage = "HTTP_GET {\nurl {\npath /\n}\n}\n"
+
+func TestReportPredictsTheDefaultsOfAPool(t *testing.T) {
+	onPort := func(port string) string { return strings.Replace(getsPage, "{", "{\nconnect_port "+port, 1) }
+	for _, checks := range []string{
+		connects, getsPage, onPort("3306"), onPort("9200"), getsPage + connects,
+		getsPage + "MISC_CHECK {\nmisc_path /bin/true\n}\n",
+	} {
+		text, report := imported(t, withDatabase(checks, ""), nil)
+		c, err := load.Texts([]config.Text{{Name: "haldir.toml", Text: text}}, load.Options{Node: "lvs1"})
+		testenv.Must(t, err)
+		derived := c.Services[0].Pool.Derived
+		saysCut := strings.Contains(report, "loses its connections at once")
+		if saysCut == derived.Drains || strings.Contains(report, `panic = "0%"`) != derived.Panics {
+			t.Errorf("%s\nhas the defaults %+v, but the report is\n%s", text, derived, report)
 		}
 	}
 }
