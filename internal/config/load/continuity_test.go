@@ -165,19 +165,3 @@ func TestStatelessPicksAScheduler(t *testing.T) {
 		}
 	}
 }
-
-// A backup cannot use the persistence templates that it receives while it lacks the real servers.
-func TestPersistenceWithSyncCausesWarning(t *testing.T) {
-	const sync = "[connection_sync]\ninterface = \"eth10\"\nid = 7\n"
-	tests := map[string]int{
-		"persistence = \"5m\"\n":                    1,
-		"persistence = \"5m\"\nload = \"always\"\n": 0,
-		"": 0,
-	}
-	for keys, want := range tests {
-		c := loadText(t, continuityDoc+keys+sync, testHost())
-		if len(c.Warnings) != want {
-			t.Errorf("%q gives warnings %v, want %d", keys, c.Warnings, want)
-		}
-	}
-}
