@@ -1,11 +1,13 @@
 package stories
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"net/netip"
 	"strings"
 	"testing"
@@ -200,8 +202,14 @@ func startAnswering(t *testing.T, n *lab.Node, port uint16) {
 			if err != nil {
 				return
 			}
-			_, _ = io.Copy(io.Discard, conn)
-			_, _ = io.WriteString(conn, n.Name)
+			request := bufio.NewReader(conn)
+			if start, _ := request.Peek(4); string(start) == "GET " { // a health check
+				_, _ = http.ReadRequest(request)
+				_, _ = io.WriteString(conn, "HTTP/1.0 200 OK\r\n\r\n")
+			} else {
+				_, _ = io.Copy(io.Discard, request)
+				_, _ = io.WriteString(conn, n.Name)
+			}
 			_ = conn.Close()
 		}
 	}()

@@ -1,7 +1,6 @@
 package render
 
 import (
-	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -11,34 +10,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
-
-func TestCheckNamesTheKeysForWebServers(t *testing.T) {
-	postgreSQL := netip.MustParseAddrPort("192.0.2.100:5432")
-	for name, c := range map[string]struct {
-		change func(*config.Service)
-		want   string
-	}{
-		"neither key":         {func(*config.Service) {}, "on_failure panic"},
-		"with panic":          {func(s *config.Service) { s.Pool.Panic = 50 }, "on_failure"},
-		"with quiesce":        {func(s *config.Service) { s.Pool.OnFailure = config.QuiesceOnFailure }, "panic"},
-		"the scheduler dh":    {func(s *config.Service) { s.Scheduler = "dh" }, "panic"},
-		"a sorry server":      {func(s *config.Service) { s.Pool.Sorry = &s.Real[0] }, "on_failure"},
-		"a check of the port": {func(s *config.Service) { s.Checks[0].Type = "tcp" }, ""},
-		"no drain time":       {func(s *config.Service) { s.Pool.Drain = 0 }, ""},
-		"a database":          {func(s *config.Service) { s.Listen[0] = postgreSQL }, ""},
-	} {
-		cfg := configtest.Pair("lvs1")
-		cfg.Services[0].Pool.Drain = time.Minute
-		cfg.Services[0].Checks[0].Type = "http"
-		c.change(&cfg.Services[0])
-		text := Check(cfg, nil, nil, nil)
-		for _, key := range []string{"on_failure", "panic"} {
-			if strings.Contains(text, key+" = ") != strings.Contains(c.want, key) {
-				t.Errorf("%s: want the keys %q in:\n%s", name, c.want, text)
-			}
-		}
-	}
-}
 
 func TestCheckSendsNoDatagramsToTheCheckedTCPPort(t *testing.T) {
 	s := configtest.Pair("lvs1").Services[0]

@@ -129,7 +129,7 @@ func TestChoices(t *testing.T) {
 		{"192.0.2.100 web2 --port 8080 --real 192.0.2.11", nil, `{ type = "tcp" }`, "PRI"},
 		{lvs + "10.2.0.11 --forward TUN", nil, `"tun"|{ interface = "eth2" }`, ""},
 		{lvs + "10.1.0.11:8080 --forward nat --gateway 10.1.0.1 --http /up", nil,
-			`"10.1.0.1/24 dev eth1"|"10.1.0.11:8080"|{ type = "http", path = "/up" }`, ""},
+			`"10.1.0.1/24 dev eth1"|"10.1.0.11:8080"|{ type = "http", path = "/up" }`, "on_failure|drain|panic"},
 		{lvs + "192.0.2.11 --forward nat --gateway 192.0.2.100", nil, `["192.0.2.100/24"]`, "track"},
 		{"192.0.2.100 web2 --port 5432 --http /leader --real 192.0.2.11", nil, "linger", "on_failure|panic"},
 		{"192.0.2.100 web2 --port 25 --real 192.0.2.11", nil, "linger", "on_failure|panic"},
