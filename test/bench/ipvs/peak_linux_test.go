@@ -6,8 +6,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -21,16 +19,13 @@ import (
 // BenchmarkPeaks counts the clients that fail while real servers are slow or dead. The scenes of one setting play side
 // by side, as services of one director with NAT.
 func BenchmarkPeaks(b *testing.B) {
-	keys := regexp.MustCompile(`(?m)^(on_failure|drain|panic) *=.*\n`)
-	recipe := strings.Join(keys.FindAllString(testenv.Page(b, "etc/examples/nat-pair.toml"), -1), "")
 	settings := []struct {
 		name  string
 		start func(s *peakSite, lines string)
 		lines string
 	}{
-		{"recipe", (*peakSite).startHaldir, recipe},
-		{"panic-50", (*peakSite).startHaldir, regexp.MustCompile(`\d+%`).ReplaceAllString(recipe, "50%")},
 		{"defaults", (*peakSite).startHaldir, ""},
+		{"panic-50", (*peakSite).startHaldir, "panic = \"50%\"\n"},
 		{"keepalived-same-timing", (*peakSite).startKeepalived, "connect_timeout 1\nretry 2\ndelay_before_retry 1"},
 		{"keepalived-default-timeout", (*peakSite).startKeepalived, ""},
 	}
