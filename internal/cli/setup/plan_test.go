@@ -124,9 +124,11 @@ func TestChoices(t *testing.T) {
 		{`192.0.2.100 web2 --port 443 --port 80 --http /a"b`, nil, `type = "http", port = 80, path = "/a\"b"`, "https"},
 		{"192.0.2.100 web2 --port 443 --http /up", nil, `type = "https", skip_verify = true, port = 443`, ""},
 
-		{lvs + "192.0.2.11", []string{"postgres 0.0.0.0:5432"}, `"dr"|"http", port = 80|on_failure|panic|[connection_sync]`, "track"},
+		{lvs + "192.0.2.11", []string{"postgres 0.0.0.0:5432"}, `"dr"|"http", port = 80|[connection_sync]`,
+			"track|on_failure|drain|panic"},
 		{lvs + "192.0.2.11 --port 443", nil, `[{ type = "tcp" }, { type = "http", port = 80`, ""},
 		{"192.0.2.100 web2 --port 8080 --real 192.0.2.11", nil, `{ type = "tcp" }`, "PRI"},
+		{lvs + "192.0.2.11:8081 --forward snat", nil, `{ type = "tcp" }|on_failure|drain|panic`, ""},
 		{lvs + "10.2.0.11 --forward TUN", nil, `"tun"|{ interface = "eth2" }`, ""},
 		{lvs + "10.1.0.11:8080 --forward nat --gateway 10.1.0.1 --http /up", nil,
 			`"10.1.0.1/24 dev eth1"|"10.1.0.11:8080"|{ type = "http", path = "/up" }`, "on_failure|drain|panic"},
