@@ -412,8 +412,12 @@ func specialRows() (rows []row) {
 	const sorry = "lvs_method NAT;sorry_server " + sorryServer
 	growing := plain("a reload adds a server to a lost quorum", sorry+";quorum 9", checked(serverC))
 	growing.reload = func(r *row) { r.servers = append(r.servers, checked(steadyServer)) }
+	web := func(address string) realServer {
+		return realServer{head: address + " #", lines: []string{"HTTP_GET {;retry 0;url {;path /;};}"}}
+	}
 	rows = append(rows,
 		growing,
+		plain("web servers that are down", sorry+";alpha", web(serverA), web(serverB)),
 		plain("hysteresis at the start", sorry+";quorum 2;hysteresis 1;alpha", a, b, checked(serverC)),
 		plain("weights for a hash", "lvs_method NAT;lvs_sched sh;weight 500", unchecked(serverA), unchecked(serverB)),
 	)
