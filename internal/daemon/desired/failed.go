@@ -11,8 +11,8 @@ import (
 )
 
 // FailedDest is a real server that gets no new connections because it failed its health checks, in a pool that drains
-// such servers or can panic. It stays listed until it recovers or a panic uses it, so that its drain doesn't start again
-// and a panic knows that it has had no clients.
+// such servers or can panic. It stays listed until it recovers or a panic uses it, so that its drain doesn't start
+// again and a panic knows that it has had no clients.
 type FailedDest struct {
 	Service ipvsctl.ServiceKey `json:"service"`
 	Dest    ipvsctl.DestKey    `json:"dest"`
