@@ -128,7 +128,7 @@ func TestChoices(t *testing.T) {
 			"track|on_failure|drain|panic"},
 		{lvs + "192.0.2.11 --port 443", nil, `[{ type = "tcp" }, { type = "http", port = 80`, ""},
 		{"192.0.2.100 web2 --port 8080 --real 192.0.2.11", nil, `{ type = "tcp" }`, "PRI"},
-		{lvs + "192.0.2.11:8081 --forward snat", nil, `{ type = "tcp" }|on_failure|drain|panic`, ""},
+		{lvs + "192.0.2.11:8099 --forward snat", nil, `{ type = "tcp" }|on_failure|drain|panic`, ""},
 		{lvs + "10.2.0.11 --forward TUN", nil, `"tun"|{ interface = "eth2" }`, ""},
 		{lvs + "10.1.0.11:8080 --forward nat --gateway 10.1.0.1 --http /up", nil,
 			`"10.1.0.1/24 dev eth1"|"10.1.0.11:8080"|{ type = "http", path = "/up" }`, "on_failure|drain|panic"},
