@@ -93,8 +93,9 @@ func TestPeakIsAWarningAndOutlivesAnUpgrade(t *testing.T) {
 	onSite(t, recipe, func(s *site, one, two *machine) {
 		warns := func() bool { return mentions(one.status().Problems, "is slow or hangs") }
 		s.watch(one.peak)
+		settle(peakAnswer) // the last slow check ends after the peak
 		if warns() {
-			t.Error("the warning outlasts the peak")
+			t.Errorf("the warning outlasts the peak: %q", one.status().Problems)
 		}
 		one.upgrade()
 		o := s.watch(func() {

@@ -171,9 +171,8 @@ func TestUplinkDownHandsOverAfterItsDelay(t *testing.T) {
 		}
 		one.director.watchKernel(netif.Event{Kind: netif.LinkGone, Link: link("eth1")})
 		settle(1100 * time.Millisecond)
-		state, reason := one.stateAndReason()
-		if state != vrrp.Leaving || reason != vrrp.ReasonTracker {
-			t.Errorf("lvs1 is %v (%s), want leaving because of the tracker", state, reason)
+		if state, _ := one.role(); state != vrrp.Init || !two.holdsVIP() {
+			t.Errorf("lvs1 is %v, lvs2 holds the VIP: %v, want init and true", state, two.holdsVIP())
 		}
 	})
 }
