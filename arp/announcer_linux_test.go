@@ -264,23 +264,7 @@ func TestTheFirstAnnouncementAfterTheInterfaceWasDownIsSent(t *testing.T) {
 func TestFullQueueEndsTheAttempt(t *testing.T) {
 	h := newLAN(t).addHost(t)
 	h.ns.Do(t, func() {
-		eth0, err := netlink.LinkByName("eth0")
-		must(t, err)
-		blocked := &netlink.Tbf{ // two frames per second, after a burst of a few
-			QdiscAttrs: netlink.QdiscAttrs{
-				LinkIndex: eth0.Attrs().Index,
-				Parent:    netlink.HANDLE_ROOT,
-				Handle:    netlink.MakeHandle(1, 0),
-			},
-			Rate:   100,
-			Buffer: 1 << 25,
-			Limit:  1 << 30,
-		}
-		err = netlink.QdiscAdd(blocked)
-		if errors.Is(err, unix.ENOENT) {
-			testenv.Lacks(t, "tbf", unix.EOPNOTSUPP)
-		}
-		must(t, err)
+		blocked := blockQueue(t, "eth0")
 		port, err := Open("eth0")
 		must(t, err)
 		defer func() { _ = port.Close() }()
@@ -298,4 +282,26 @@ func TestFullQueueEndsTheAttempt(t *testing.T) {
 			t.Errorf("with an empty queue: %v", err)
 		}
 	})
+}
+
+// blockQueue makes the frames that are sent on an interface pile up.
+func blockQueue(t *testing.T, ifname string) netlink.Qdisc {
+	link, err := netlink.LinkByName(ifname)
+	must(t, err)
+	blocked := &netlink.Tbf{ // two frames per second, after a burst of a few
+		QdiscAttrs: netlink.QdiscAttrs{
+			LinkIndex: link.Attrs().Index,
+			Parent:    netlink.HANDLE_ROOT,
+			Handle:    netlink.MakeHandle(1, 0),
+		},
+		Rate:   100,
+		Buffer: 1 << 25,
+		Limit:  1 << 30,
+	}
+	err = netlink.QdiscAdd(blocked)
+	if errors.Is(err, unix.ENOENT) {
+		testenv.Lacks(t, "tbf", unix.EOPNOTSUPP)
+	}
+	must(t, err)
+	return blocked
 }

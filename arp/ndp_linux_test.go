@@ -268,7 +268,7 @@ func TestProbeIgnoresForgedAdvertisements(t *testing.T) {
 		defer close(done)
 		for _, data := range [][]byte{other, wrongSum, far} {
 			for range 20 {
-				if err := send(sender.conn, destination(sender.ifi, etherTypeIPv6, to), data); err != nil {
+				if err := send(sender.socket.conn, destination(sender.ifi, etherTypeIPv6, to), data); err != nil {
 					t.Error(err)
 				}
 			}

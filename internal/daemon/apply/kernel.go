@@ -45,7 +45,7 @@ func NewKernel(runDir string, log *slog.Logger) *Kernel {
 		sysctls:   filepath.Join(runDir, "sysctls.json"),
 		addresses: addresses,
 		Director:  netif.NewDirector(),
-		Announcer: arp.NewAnnouncer(arp.Open, log),
+		Announcer: arp.NewAnnouncer(arp.SharedOpener(), log),
 		ipvs:      ipvsnl.New(),
 		counters:  ipvsnl.New(),
 		log:       log,
