@@ -26,24 +26,25 @@ type TrackerEffect struct {
 }
 
 // PriorityRange returns the effect that the trackers of a virtual router can have on a node with a
-// base priority.
+// base priority. Don't modify the result's Worst.
 func (c *Config) PriorityRange(v VRRP, base uint8) PriorityRange {
-	low := int(base)
-	high := int(base)
-	healthy := int(base)
-	result := PriorityRange{}
-	for _, t := range c.Trackers(v) {
-		f := t.Factor()
-		result.Out = result.Out || f.Disables()
-		low += f.Worst()
-		high += f.Best()
-		healthy += max(f.Weight, 0)
-		result.Worst = append(result.Worst, TrackerEffect{Tracker: t.Name(), Effect: worstEffect(f, base)})
+	var effects trackerEffects
+	switch facts := c.factsOf(v.Name); {
+	case facts == nil:
+		effects = sumEffects(v.Track, base == track.Owner)
+	case base == track.Owner:
+		effects = facts.effectsOnOwner()
+	default:
+		effects = facts.effects()
 	}
 
-	result.Low = track.Clamp(base, low)
-	result.High = track.Clamp(base, high)
-	result.Healthy = track.Clamp(base, healthy)
+	result := PriorityRange{
+		Low:     track.Clamp(base, int(base)+effects.low),
+		High:    track.Clamp(base, int(base)+effects.high),
+		Healthy: track.Clamp(base, int(base)+effects.healthy),
+		Out:     effects.out,
+		Worst:   effects.worst,
+	}
 	if base == track.Owner {
 		result.Low = track.Owner
 		result.High = track.Owner
@@ -52,14 +53,33 @@ func (c *Config) PriorityRange(v VRRP, base uint8) PriorityRange {
 	return result
 }
 
+// trackerEffects is a PriorityRange relative to the base priority.
+type trackerEffects struct {
+	low, high, healthy int
+	out                bool
+	worst              []TrackerEffect
+}
+
+func sumEffects(trackers []Tracker, isOwner bool) (sum trackerEffects) {
+	for _, t := range trackers {
+		f := t.Factor()
+		sum.out = sum.out || f.Disables()
+		sum.low += f.Worst()
+		sum.high += f.Best()
+		sum.healthy += max(f.Weight, 0)
+		sum.worst = append(sum.worst, TrackerEffect{Tracker: t.Name(), Effect: worstEffect(f, isOwner)})
+	}
+	return sum
+}
+
 // worstEffect returns the text for TrackerEffect.Effect.
-func worstEffect(f track.Factor, base uint8) string {
+func worstEffect(f track.Factor, isOwner bool) string {
 	switch {
 	case f.NumberFromFile:
 		return "-253..+254, or out"
 	case f.Disables():
 		return "out"
-	case base == track.Owner:
+	case isOwner:
 		return "nothing"
 	case f.Weight > 0:
 		return fmt.Sprintf("%+d while up", f.Weight)

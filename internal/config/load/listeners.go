@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/syntax"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/spelling"
@@ -47,13 +48,25 @@ func (doc *document) checkListeners() {
 	}
 }
 
+// unknownVIPs is what the problems from unknownVIPProblem have in common.
+type unknownVIPs struct {
+	count int      // how many there are so far
+	known []string // the VIPs of all blocks
+	legal string
+}
+
 // unknownVIPProblem returns the problem of a listener whose address belongs to no block.
 func (doc *document) unknownVIPProblem(listen netip.AddrPort) problem {
 	address := listen.Addr()
-	all := slicesx.Map(doc.config.VIPs(), netip.Addr.String)
+	unknown := &doc.unknownVIPs
+	if unknown.count == 0 {
+		unknown.known = slicesx.Map(doc.config.VIPs(), netip.Addr.String)
+		unknown.legal = syntax.Shorten(commaList(unknown.known))
+	}
+	unknown.count++
 	prob := problem{
 		message: fmt.Sprintf("no [[vrrp]] block has the address %s", address),
-		legal:   syntax.Shorten(commaList(all)),
+		legal:   unknown.legal,
 	}
 	if len(doc.anycast) > 0 {
 		prob.message = fmt.Sprintf("no [[anycast]] or [[vrrp]] block has the address %s", address)
@@ -62,8 +75,11 @@ func (doc *document) unknownVIPProblem(listen netip.AddrPort) problem {
 			"or an [[anycast]] block if all nodes have the address at the same time",
 			netip.PrefixFrom(address, address.BitLen()))
 	}
-	near := spelling.Nearest(address.String(), all)
-	if near != "" && len(all) > 1 {
+	// Each suggestion compares the address with every VIP, so it's only worth making for errors that are shown.
+	if len(unknown.known) < 2 || unknown.count > config.MostShown {
+		return prob
+	}
+	if near := spelling.Nearest(address.String(), unknown.known); near != "" {
 		port := strconv.Itoa(int(listen.Port()))
 		prob.suggestion = strconv.Quote(net.JoinHostPort(near, port))
 	}

@@ -38,8 +38,10 @@ func (l *loader) decodeGroup(t *table) *groupBlock {
 // checkGroups checks the members of all groups.
 func (doc *document) checkGroups() {
 	seen := firstPlaces[string]{}
+	names := slicesx.Map(doc.vrrp, func(b *vrrpBlock) string { return b.VRRP.Name })
+	nodes := doc.config.Nodes()
 	for _, g := range doc.groups {
-		var blocks []*vrrpBlock
+		var distinct []*vrrpBlock // the first member, and those that differ from an earlier one
 		for _, m := range g.members {
 			taken := problem{message: "already a member of a group", legal: "each [[vrrp]] in one group"}
 			if !m.good {
@@ -49,7 +51,6 @@ func (doc *document) checkGroups() {
 			if !unique {
 				continue
 			}
-			names := slicesx.Map(doc.vrrp, func(b *vrrpBlock) string { return b.VRRP.Name })
 			i := slices.Index(names, m.value)
 			if i < 0 {
 				doc.report.add(m.place, problem{
@@ -59,23 +60,22 @@ func (doc *document) checkGroups() {
 				})
 				continue
 			}
-			for _, other := range blocks {
-				reported := doc.reportDifference(m.place, doc.vrrp[i], other)
-				if reported {
-					break
-				}
+			differs := len(distinct) == 0
+			for _, other := range distinct {
+				differs = differs || doc.reportDifference(m.place, doc.vrrp[i], other, nodes)
 			}
-			blocks = append(blocks, doc.vrrp[i])
+			if differs {
+				distinct = append(distinct, doc.vrrp[i])
+			}
 		}
 	}
 }
 
 // reportDifference reports the first difference that matters between two members. It returns false if there is none.
-func (doc *document) reportDifference(at place, b, other *vrrpBlock) bool {
+func (doc *document) reportDifference(at place, b, other *vrrpBlock, nodes []string) bool {
 	if doc.nodesUnknown {
 		return false
 	}
-	nodes := doc.config.Nodes()
 	for _, node := range nodes {
 		with, without := b, other
 		if b.Priorities.For(node) == 0 {

@@ -6,7 +6,6 @@ package simulate
 import (
 	"cmp"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/vrrp"
@@ -38,7 +37,16 @@ type node struct {
 	name    string
 	running bool
 	routers []*router
-	groups  map[string]*vrrp.SyncGroup // by name
+	// The following are set when the node starts.
+	groups    map[string]*vrrp.SyncGroup // by name
+	byMachine map[*vrrp.Machine]*router
+	byID      map[routerID][]*router // one for each IP family
+}
+
+// routerID is a VRID on an interface.
+type routerID struct {
+	ifname string
+	vrid   uint8
 }
 
 // router is a virtual router of a node.
@@ -65,8 +73,13 @@ func (s *segment) start(n *node) {
 	n.running = true
 	members := map[string][]*vrrp.Machine{}
 	ineligible := map[string]bool{}
+	n.byMachine = map[*vrrp.Machine]*router{}
+	n.byID = map[routerID][]*router{}
 	for _, r := range n.routers {
 		r.machine = vrrp.NewMachine(r.cfg, r.source, s.now)
+		n.byMachine[r.machine] = r
+		id := routerID{r.cfg.Interface, r.cfg.VRID}
+		n.byID[id] = append(n.byID[id], r)
 		if name := r.cfg.Group; name != "" {
 			members[name] = append(members[name], r.machine)
 			if r.cfg.Ineligible != "" {
@@ -161,13 +174,29 @@ func (s *segment) drive(n *node, r *router, call func() []vrrp.Action) {
 	from, _, _ := r.machine.State()
 	actions := call()
 	s.perform(n, r, actions)
-	if group := n.groups[r.cfg.Group]; group != nil {
-		for _, move := range group.Moves(r.machine, from) {
-			i := slices.IndexFunc(n.routers, func(other *router) bool {
-				return other.machine == move.Member
-			})
-			s.step(n, n.routers[i], move.Event)
-		}
+	s.follow(n, r, from)
+}
+
+// follow moves the group of r, which was in the state from. All members move before any of them is followed in turn,
+// or each would ask all the remaining ones again.
+func (s *segment) follow(n *node, r *router, from vrrp.State) {
+	group := n.groups[r.cfg.Group]
+	if group == nil {
+		return
+	}
+	type moved struct {
+		router *router
+		from   vrrp.State
+	}
+	var all []moved
+	for _, move := range group.Moves(r.machine, from) {
+		member := n.byMachine[move.Member]
+		before, _, _ := move.Member.State()
+		s.perform(n, member, move.Member.Step(s.now, move.Event))
+		all = append(all, moved{member, before})
+	}
+	for _, m := range all {
+		s.follow(n, m.router, m.from)
 	}
 }
 
@@ -205,17 +234,14 @@ func (s *segment) deliver() {
 	s.inFlight = nil
 }
 
-// isFor reports whether the advert reaches a router, and belongs to its virtual router.
+// isFor reports whether the advert reaches a router that has its routerID.
 func (a *sentAdvert) isFor(r *router) bool {
-	if r.cfg.VRID != a.Payload[vridOffset] || r.cfg.Interface != a.ifname {
-		return false
-	}
 	addressed := a.multicast || a.Destination == r.source
 	return addressed && r.cfg.Family() == vrrp.FamilyOf(a.Source)
 }
 
 func (s *segment) receive(n *node, a *sentAdvert) {
-	for _, r := range n.routers {
+	for _, r := range n.byID[routerID{a.ifname, a.Payload[vridOffset]}] {
 		if !a.isFor(r) {
 			continue
 		}

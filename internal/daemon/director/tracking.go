@@ -124,7 +124,7 @@ func (t *tracking) readLinks(
 ) (states map[desired.InterfaceTracker]track.Status, next time.Time) {
 	states = make(map[desired.InterfaceTracker]track.Status)
 	used := make(map[desired.InterfaceTracker]*track.Debounce)
-	for _, v := range c.Blocks() {
+	for v := range c.OnePerGroup(c.Blocks()) {
 		for _, tracker := range c.Trackers(v) {
 			if tracker.Kind != config.TrackInterface {
 				continue
