@@ -27,9 +27,10 @@ import (
 
 // failedTracker is a tracker whose check failed when tryTrackers ran it on this host.
 type failedTracker struct {
-	router string // the vrrp block that contains the tracker
-	name   string
-	text   string // why it fails, and how to fix it
+	router  string // the vrrp block that contains the tracker
+	name    string
+	tracker config.Tracker
+	result  healthcheck.Result
 	// effect is what the tracker would do to its virtual router if it were down and had never been up.
 	effect track.Factor
 }
@@ -39,20 +40,17 @@ const trialTimeout = 2 * time.Second
 
 // tryTrackers runs the check of each of this node's trackers that wanted selects, once, and returns those that fail.
 // This lets an operator notice a misconfigured tracker before it changes a priority. Interface and service trackers are
-// skipped, because they have no check. servers is only used to explain failures.
-func tryTrackers(
-	ctx context.Context, cfg *config.Config, wanted func(config.Tracker) bool, servers localServers,
-) []failedTracker {
+// skipped, because they have no check.
+func tryTrackers(ctx context.Context, cfg *config.Config, wanted func(config.Tracker) bool) []failedTracker {
 	type use struct {
 		router config.VRRP
 		config.Tracker
 	}
 	uses := make(map[string]use)
-	for _, v := range cfg.Blocks() {
+	for v := range cfg.OnePerGroup(cfg.Blocks()) {
 		for _, t := range cfg.Trackers(v) {
 			_, known := uses[t.Target()]
-			checkedHere := v.RunsHere() && t.Check != nil
-			if checkedHere && !known && wanted(t) {
+			if t.Check != nil && !known && wanted(t) {
 				uses[t.Target()] = use{router: v, Tracker: t}
 			}
 		}
@@ -80,10 +78,11 @@ func tryTrackers(
 		effect.Status = track.Down
 		effect.NotLeader = r.Reason == healthcheck.ReasonNotLeader
 		failed = append(failed, failedTracker{
-			router: u.router.Name,
-			name:   u.Name(),
-			text:   describeFailure(u.Tracker, r, servers),
-			effect: effect,
+			router:  u.router.Name,
+			name:    u.Name(),
+			tracker: u.Tracker,
+			result:  r,
+			effect:  effect,
 		})
 	})
 	slices.SortFunc(failed, func(a, b failedTracker) int {
@@ -223,7 +222,7 @@ var usualServers = map[string]bool{
 // Without a check, the VIPs would stay on a node whose server doesn't answer.
 func proposeTrackers(cfg *config.Config, servers localServers) (found config.Diagnostics) {
 	for _, v := range cfg.Blocks() {
-		if !v.RunsHere() || cfg.KnowsServers(v) {
+		if !needsTracker(cfg, v) {
 			continue
 		}
 		if text := proposeTracker(cfg, v, servers); text != "" {
@@ -231,6 +230,11 @@ func proposeTrackers(cfg *config.Config, servers localServers) (found config.Dia
 		}
 	}
 	return found
+}
+
+// needsTracker reports whether this node runs a block, and has no check that shows whether its clients are served.
+func needsTracker(cfg *config.Config, v config.VRRP) bool {
+	return v.RunsHere() && !cfg.KnowsServers(v)
 }
 
 // proposeTracker returns advice on which tracker to add to a block, and on any change that its server needs for that.
@@ -327,18 +331,21 @@ func Trackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warni
 	if !isDirector {
 		return nil, nil
 	}
+	wanted := func(t config.Tracker) bool {
+		return withPrograms || t.Check.Type != "exec"
+	}
+	// It's normal for a replica not to be the leader.
+	failed := slices.DeleteFunc(tryTrackers(ctx, cfg, wanted), func(f failedTracker) bool { return f.effect.NotLeader })
+	if len(failed) == 0 && !slices.ContainsFunc(cfg.Blocks(), func(v config.VRRP) bool { return needsTracker(cfg, v) }) {
+		return nil, nil
+	}
+
 	servers, err := readLocalServers()
 	if err != nil {
 		err = fmt.Errorf("listing the servers on this host: %w", err)
 	}
-	wanted := func(t config.Tracker) bool {
-		return withPrograms || t.Check.Type != "exec"
-	}
-	for _, f := range tryTrackers(ctx, cfg, wanted, servers) {
-		// It's normal for a replica not to be the leader.
-		if !f.effect.NotLeader {
-			warnings = append(warnings, cfg.AboutVRRP(f.router, f.text, ""))
-		}
+	for _, f := range failed {
+		warnings = append(warnings, cfg.AboutVRRP(f.router, describeFailure(f.tracker, f.result, servers), ""))
 	}
 	return append(warnings, proposeTrackers(cfg, servers)...), err
 }
@@ -363,15 +370,19 @@ func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status) []s
 		}
 	}
 
+	failed := tryTrackers(ctx, cfg, func(t config.Tracker) bool { return !known[t.Target()] })
+	if len(failed) == 0 {
+		return nil
+	}
+
 	servers, _ := readLocalServers() // only for better advice
 	var lines []string
 	moves := make(map[string]string) // by block
-	isNew := func(t config.Tracker) bool { return !known[t.Target()] }
-	for _, f := range tryTrackers(ctx, cfg, isNew, servers) {
+	for _, f := range failed {
 		if f.effect.NotLeader && !master[f.router] {
 			continue
 		}
-		lines = append(lines, f.text)
+		lines = append(lines, describeFailure(f.tracker, f.result, servers))
 		switch {
 		case f.effect.Fails():
 			moves[f.router] = "it will give up the VIP, and no node will hold it while all of them have this problem"

@@ -61,7 +61,7 @@ func serversOf(protocol string, folders []string) ([]Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	owners := socketOwners(folders)
+	owners := socketOwners(sockets, folders)
 	servers := slicesx.Map(sockets, func(s socket) Server {
 		return Server{Program: owners[s.inode], At: s.at}
 	})
@@ -78,29 +78,55 @@ func serversOf(protocol string, folders []string) ([]Server, error) {
 // maxProgramName is the length to which we truncate a process name.
 const maxProgramName = 64
 
-// socketOwners maps socket inodes to the name of a process that has the socket open, searching the given /proc/PID
-// directories. It skips processes that have exited or that this user isn't allowed to read.
-func socketOwners(folders []string) map[string]string {
+// firstDescriptors is how many descriptors of each process socketOwners reads before it reads all of them.
+const firstDescriptors = 256
+
+// socketOwners maps the inodes of sockets to the name of a process that has the socket open, searching the given
+// /proc/PID directories. It skips processes that have exited or that this user isn't allowed to read.
+//
+// A busy proxy has a descriptor for every connection, but it opened its listening sockets before those. So the search
+// starts with the lowest descriptors of every process, and ends as soon as all owners are known.
+func socketOwners(sockets []socket, folders []string) map[string]string {
+	missing := make(map[string]string) // inodes, by the target of their link in /proc/PID/fd
+	for _, s := range sockets {
+		if s.inode != "" && s.inode != "0" {
+			missing["socket:["+s.inode+"]"] = s.inode
+		}
+	}
 	owners := make(map[string]string)
-	for _, folder := range folders {
-		name := ""
-		files, _ := os.ReadDir(filepath.Join(folder, "fd"))
-		for _, file := range files {
-			target, _ := os.Readlink(filepath.Join(folder, "fd", file.Name()))
-			inode, isSocket := strings.CutPrefix(target, "socket:[")
-			if !isSocket {
-				continue
+	const allDescriptors = 0
+	for _, limit := range []int{firstDescriptors, allDescriptors} {
+		// Process 1 comes last, because it also has the sockets that it has opened for a service.
+		for _, folder := range slices.Backward(folders) {
+			if len(missing) == 0 {
+				return owners
 			}
-			if name == "" {
+			for _, descriptor := range descriptorsOf(folder, limit) {
+				target, _ := os.Readlink(filepath.Join(folder, "fd", descriptor))
+				inode, wanted := missing[target]
+				if !wanted {
+					continue
+				}
 				comm, err := os.ReadFile(filepath.Join(folder, "comm"))
 				if err != nil {
 					break
 				}
 				untrusted := strings.TrimSpace(string(comm)) // any user can choose a process name
-				name = safetext.Line(untrusted, maxProgramName)
+				owners[inode] = safetext.Line(untrusted, maxProgramName)
+				delete(missing, target)
 			}
-			owners[strings.TrimSuffix(inode, "]")] = name
 		}
 	}
 	return owners
+}
+
+// descriptorsOf returns up to limit of the lowest descriptors in a /proc/PID directory, or all of them if limit is 0.
+func descriptorsOf(folder string, limit int) []string {
+	dir, err := os.Open(filepath.Join(folder, "fd"))
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = dir.Close() }()
+	names, _ := dir.Readdirnames(limit) // the process may have exited
+	return names
 }

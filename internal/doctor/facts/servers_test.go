@@ -1,12 +1,16 @@
 package facts
 
 import (
+	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestServersHaveNames(t *testing.T) {
@@ -65,5 +69,31 @@ func TestServerAcceptsAtItsAddresses(t *testing.T) {
 				t.Errorf("%s accepts connections to %s: %v", at, a, got)
 			}
 		}
+	}
+}
+
+// fakeProcess returns a /proc/PID directory whose descriptors are sockets with the inodes first and up.
+func fakeProcess(t *testing.T, name string, first, count int) string {
+	folder := t.TempDir()
+	testenv.Must(t, os.WriteFile(folder+"/comm", []byte(name+"\n"), 0o644))
+	testenv.Must(t, os.Mkdir(folder+"/fd", 0o755))
+	for i := range count {
+		testenv.Must(t, os.Symlink(fmt.Sprintf("socket:[%d]", first+i), fmt.Sprintf("%s/fd/%d", folder, i)))
+	}
+	return folder
+}
+
+func TestSocketOwners(t *testing.T) {
+	const many = 3 * firstDescriptors
+	folders := []string{fakeProcess(t, "systemd", 1, 2), fakeProcess(t, "sshd", 2, 1), fakeProcess(t, "envoy", 10, many)}
+	sockets := []socket{{inode: "1"}, {inode: "2"}, {inode: "9"}}
+	want := map[string]string{"1": "systemd", "2": "sshd"}
+	for i := range many {
+		inode := fmt.Sprint(10 + i)
+		sockets = append(sockets, socket{inode: inode})
+		want[inode] = "envoy"
+	}
+	if got := socketOwners(sockets, folders); !maps.Equal(got, want) {
+		t.Errorf("got %d owners, with %q for socket 2; want %d, with sshd", len(got), got["2"], len(want))
 	}
 }
