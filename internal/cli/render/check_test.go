@@ -170,3 +170,12 @@ service "dns" at 192.0.2.100:53
 		t.Errorf("got:\n%s\nwant:\n%s", got.String(), want)
 	}
 }
+
+func TestTrackersOfASyncGroupAreListedOnce(t *testing.T) {
+	inner := strings.NewReplacer("edge", "inner", "51", "52", ".100/", ".101/").Replace(edgeBlock)
+	const group = "[[sync_group]]\nname = 'both'\nmembers = ['edge', 'inner']\n"
+	text := checkText(t, "lvs1", edgeBlock+"track = [{ interface = 'eth7' }]\n"+inner+group)
+	if strings.Count(text, "interface eth7") != 1 || !strings.Contains(text, `The trackers of "edge" apply here too`) {
+		t.Errorf("got\n%s\nwant the tracker once, and a reference to it", text)
+	}
+}

@@ -204,6 +204,13 @@ func unitAndTrackerTables(s api.Status, showNames bool, p Paint) string {
 
 	seen := make(map[string]bool)
 	hiddenUp := 0 // the trackers that are only counted
+	groupOf := make(map[string]string)
+	for _, g := range s.Groups {
+		for _, member := range g.Members {
+			groupOf[config.Block(member)] = g.Name
+		}
+	}
+	counted := make(map[string]bool) // the sync groups whose trackers are in hiddenUp; all members have the same ones
 	anycastBlocks := slicesx.Map(s.Anycast, func(a api.AnycastStatus) api.RouterStatus {
 		return api.RouterStatus{Name: a.Name, Trackers: a.Trackers}
 	})
@@ -220,10 +227,15 @@ func unitAndTrackerTables(s api.Status, showNames bool, p Paint) string {
 		for _, u := range r.Units {
 			units.add(u.Name, router, s.Node, unitState(u, r, p))
 		}
+		group, inGroup := groupOf[block]
+		repeated := inGroup && counted[group]
+		counted[group] = counted[group] || len(r.Trackers) > 0
 		for _, t := range r.Trackers {
 			healthy := t.State == api.HealthUp && !t.Warning
 			if healthy && len(s.Routers) > maxListed {
-				hiddenUp++
+				if !repeated {
+					hiddenUp++
+				}
 				continue
 			}
 			state := paintTracker(t, trackerState(t), p)
