@@ -261,3 +261,28 @@ func TestLongestReasonLeavesRoomForTheRouters(t *testing.T) {
 		}
 	}
 }
+
+// With a virtual router on each of many interfaces, every page of a long message arrives on all of them.
+func TestRepeatedPagesCostNothingPerInterface(t *testing.T) {
+	datagrams, err := Encode(sampleMessage(100))
+	if err != nil || len(datagrams) < 2 {
+		t.Fatalf("%d datagrams (%v), want several", len(datagrams), err)
+	}
+	inbox := NewInbox("self")
+	hear := func(now time.Time, ifname string) {
+		for _, d := range datagrams {
+			inbox.Hear(now, Datagram{Interface: ifname, Payload: d})
+		}
+	}
+	for i := range 200 {
+		hear(epoch, fmt.Sprint("v", i))
+	}
+	before := inbox.Peers(epoch)[0].LastOn
+	later := epoch.Add(time.Second)
+	if allocations := testing.AllocsPerRun(10, func() { hear(later, "v0") }); allocations > 0 {
+		t.Errorf("%v allocations for pages that are already known, want none", allocations)
+	}
+	if after := inbox.Peers(later)[0].LastOn; !before["v0"].Equal(epoch) || !after["v0"].Equal(later) {
+		t.Errorf("v0 was last heard at %v and then at %v, want %v and %v", before["v0"], after["v0"], epoch, later)
+	}
+}

@@ -22,7 +22,8 @@ const (
 //
 // The zero value is ready to use.
 type links struct {
-	last   map[string]time.Time // the latest datagram. A Peer shares this map, so hear replaces it instead of changing it
+	last   map[string]time.Time // the latest datagram
+	shared bool                 // a Peer has last too, so hear must copy it before changing it
 	opened map[string]time.Time // the first datagram since the latest gap
 	proven []string             // sorted
 }
@@ -36,7 +37,10 @@ func (l *links) hear(now time.Time, ifname string, firstHeard time.Time) {
 	if now.Sub(l.last[ifname]) > lostAfter {
 		l.opened[ifname] = now
 	}
-	l.last = maps.Clone(l.last)
+	if l.shared {
+		l.last = maps.Clone(l.last)
+		l.shared = false
+	}
 	l.last[ifname] = now
 
 	// A link that has worked from the start is hardly a coincidence, so we rely on it much sooner. It still has to last
@@ -50,6 +54,12 @@ func (l *links) hear(now time.Time, ifname string, firstHeard time.Time) {
 		l.proven = append(l.proven, ifname)
 		slices.Sort(l.proven)
 	}
+}
+
+// lastOn returns when the latest datagram arrived on each interface. The result never changes.
+func (l *links) lastOn() map[string]time.Time {
+	l.shared = true
+	return l.last
 }
 
 // lost returns the proven links that have fallen silent. lastHeard is when the sender was last heard on any interface.
