@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -57,6 +58,18 @@ func OthersOnPort(s facts.Server, servers []facts.Server) []facts.Server {
 		sameProgram := other.Program == s.Program && other.Program != ""
 		return other.At.Port() == s.At.Port() && other.At != s.At && !sameProgram
 	})
+}
+
+// ListensOnly returns a clause that gives every address at which a server's program listens on its port. name is what
+// to call the server, and may be empty.
+func ListensOnly(name string, s facts.Server, servers []facts.Server) string {
+	var places []string
+	for _, other := range servers {
+		if other.Program == s.Program && other.At.Port() == s.At.Port() {
+			places = slicesx.Include(places, other.At.String())
+		}
+	}
+	return fmt.Sprintf("%s listens only on %s", cmp.Or(name, "a server"), phrase.And(places))
 }
 
 // HowToListen returns the change that makes a server accept connections to an address on both nodes, without colliding

@@ -170,7 +170,7 @@ func findServer(t config.Tracker, servers localServers) (clue, remedy string) {
 		if !found {
 			s = missed[0]
 		}
-		clue = fmt.Sprintf("; %s listens only on %s", cmp.Or(s.Program, "a server"), s.At)
+		clue = "; " + ListensOnly(s.Program, s, candidates)
 		remedy = HowToListen(s, t.Address, candidates)
 		if staysBound := len(OthersOnPort(s, candidates)) > 0; staysBound && servers.bindsOnlyLocal(s.At.Addr()) {
 			remedy += fmt.Sprintf(", and set %s = 1 so that it can bind the VIP on the backup", nonlocalBind(s.At.Addr()))
@@ -256,7 +256,7 @@ func proposeTracker(cfg *config.Config, v config.VRRP, servers localServers) str
 			s.Program, port, checkPort)
 	}
 
-	problem := fmt.Sprintf("%s listens only on %s", s.Program, s.At)
+	problem := ListensOnly(s.Program, s, servers.tcp)
 	sharesPort := len(OthersOnPort(s, servers.tcp)) > 0
 	checkProcess := addTracker(v, fmt.Sprintf(`{ process = %q, every = "300ms" }`, s.Program))
 	switch bound := s.At.Addr(); {

@@ -94,7 +94,7 @@ func trackerOf(c *config.Config, target string) config.Tracker {
 	return config.Tracker{}
 }
 
-// serversOnPort returns the server that listens at the given address, followed by the other TCP servers on the same
+// serversOnPort returns the server that listens at the given address, followed by the other TCP sockets on the same
 // port. If it isn't a TCP server, the result is a single entry without a name.
 func serversOnPort(at netip.AddrPort) []facts.Server {
 	all, _ := facts.Servers() // ignore errors, because the names only improve the advice
@@ -102,7 +102,8 @@ func serversOnPort(at netip.AddrPort) []facts.Server {
 	if !found {
 		return []facts.Server{{At: at}}
 	}
-	return append([]facts.Server{server}, preflight.OthersOnPort(server, all)...)
+	others := slicesx.Filter(all, func(s facts.Server) bool { return s.At.Port() == at.Port() && s != server })
+	return append([]facts.Server{server}, others...)
 }
 
 // testSource tests whether a UDP server on this host answers from the VIP, by sending the tracker's request there. The
