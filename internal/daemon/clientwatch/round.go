@@ -11,6 +11,10 @@ import (
 // the service, rather than a port scan.
 const manyTries = 20
 
+// manyClients is how many clients must have given up on one real server before we suspect that it refuses them, and
+// also how many times as many as at a server that works.
+const manyClients = 10
+
 // round collects what one sample of the IPVS connection table shows about new connections: which ones completed their
 // handshake, and which are stuck.
 type round struct {
@@ -79,7 +83,13 @@ func (r *round) record(services map[ipvsctl.ServiceKey]*service) {
 		srv.syns = streak{}
 	}
 	waiting, abandoned := r.failures()
+	stuck := r.stuckClients()
 	for _, s := range services {
+		for srv, f := range s.singledOut(stuck) {
+			if f.count > abandoned[srv].count {
+				abandoned[srv] = f
+			}
+		}
 		for _, srv := range s.servers {
 			// A sample that was cut short, as on a busy machine, doesn't disprove the failures that a larger one
 			// showed.
@@ -157,4 +167,56 @@ func (r *round) failures() (waiting, abandoned map[*server]failures) {
 		}
 	}
 	return waiting, abandoned
+}
+
+// stuckClients counts the clients that have a half-open connection to one real server.
+type stuckClients struct {
+	all    int
+	recent failures // those that have tried since the server last answered
+}
+
+// stuckClients returns the sample's clients with half-open connections, for each real server.
+func (r *round) stuckClients() map[*server]stuckClients {
+	type pair struct {
+		server *server
+		client netip.Addr
+	}
+	counted := make(map[pair]bool)
+	stuck := make(map[*server]stuckClients)
+	for _, a := range r.attempts {
+		if counted[pair{a.server, a.client}] {
+			continue
+		}
+		counted[pair{a.server, a.client}] = true
+		clients := stuck[a.server]
+		clients.all++
+		if !a.outdated() {
+			clients.recent.add(failuresAt(a.since, 1))
+		}
+		stuck[a.server] = clients
+	}
+	return stuck
+}
+
+// singledOut returns the failed attempts at each real server that seems to refuse all its clients. Without NAT we don't
+// see the refusal, and a client that only tries once looks like a scan. But the scheduler spreads a scan over all
+// servers, so it's suspicious if such clients pile up at one while another completes its connections.
+func (s *service) singledOut(stuck map[*server]stuckClients) map[*server]failures {
+	var suspects map[*server]failures
+	for _, srv := range s.servers {
+		f := stuck[srv].recent
+		if s.nat || f.count < manyClients {
+			continue
+		}
+		for _, other := range s.servers {
+			if other.completed.After(f.first) && manyClients*stuck[other].all <= f.count {
+				if suspects == nil {
+					suspects = make(map[*server]failures)
+				}
+				suspects[srv] = f
+				break
+			}
+		}
+	}
+	return suspects
 }

@@ -194,6 +194,10 @@ func TestOrdinaryTrafficRaisesNoAlarm(t *testing.T) {
 			k.every(2*second, func() { k.open(bob).scan(synSize) })
 		},
 		"a flood": flood,
+		"a flood and a client that sticks to one server": func(k *kernel) {
+			flood(k)
+			k.every(5*second, func() { k.open(alice, 0).request() })
+		},
 		"a single attempt": func(k *kernel) {
 			k.every(100*second, func() { k.open(alice).wait() })
 		},
