@@ -7,6 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -30,23 +31,26 @@ func (d *Director) watchTrackers(now time.Time) {
 }
 
 // startAutomaticHandovers starts a background handover of the routers that this master should give up without an
-// operator asking. That happens if a tracker has no result here while another node's trackers pass, if the router's
-// units or cloud address keep failing and another node can take over, or if a better node is waiting for the units to
-// stop. It does nothing while a handover or a similar procedure is running.
+// operator asking. That happens if the policy says so (see policy.GiveWay), if the router's units or cloud address
+// keep failing and another node can take over, or if a better node is waiting for the units to stop.
+// It does nothing while a handover or a similar procedure is running.
 func (d *Director) startAutomaticHandovers(v nodeview.View) {
 	if d.handover.Busy() {
 		return
 	}
-	unsure := d.elections.GiveWay(v)
-	if len(unsure) == 0 {
+	routers := d.elections.GiveWay(v)
+	if len(routers) == 0 {
 		d.handover.Offer(d.resources.Offer(v))
 		return
 	}
-	const cause = "a tracker has no result here, and those of another node pass"
-	names := safetext.List(slicesx.Map(unsure, func(r config.VRRP) string { return r.Name }))
+	cause := "a tracker has no result here, and those of another node pass"
+	if v.Decisions[routers[0].Name].Reason == policy.Stranded {
+		cause = "a tracked server is down here, and up on another node"
+	}
+	names := safetext.List(slicesx.Map(routers, func(r config.VRRP) string { return r.Name }))
 	d.Log.Warn("handing over", "node", v.Config.Node, "router", names, "cause", cause)
 	d.record(journal.Event{
 		Kind: journal.KindOperator, Subject: "failover", To: "begins", By: "haldir", Reason: cause, Detail: names,
 	})
-	d.handover.Offer(unsure)
+	d.handover.Offer(routers)
 }

@@ -126,7 +126,7 @@ func (e *Set) Advance(v nodeview.View, units Units, facts func() eligibility.Fac
 	}
 }
 
-// GiveWay returns the routers that this master should hand over now because a tracker has no result. It records the
+// GiveWay returns the routers that this master should hand over now; see policy.GiveWay. It records the
 // attempt, so that the policy waits a while before asking for another one.
 func (e *Set) GiveWay(v nodeview.View) (routers []config.VRRP) {
 	for i := range v.Own {
