@@ -65,6 +65,17 @@ func TestTrackerOfIPv6MissesTheSocketOfIPv4(t *testing.T) {
 	}
 }
 
+func TestServerThatOnlyListensOnIPv6RefusesTheClientsOfAnIPv4VIP(t *testing.T) {
+	w := master(t, "dr")
+	w.cfg = loadConfig(t, "d1", strings.Replace(trackerText, `, "2001:db8::100/64"`, "", 1))
+	w.listen("127.0.0.1:80")
+	w.listenInOneFamily("[::]:80")
+	w.listen("0.0.0.0:9100") // doesn't make port 80 look like a monitoring port
+	if got := w.inspect().ClientPorts[0]; got.State != Closed {
+		t.Errorf("the port isn't closed: %+v", got)
+	}
+}
+
 func (w *ward) listenInOneFamily(at string) {
 	network := "tcp4"
 	if strings.HasPrefix(at, "[") {

@@ -95,6 +95,13 @@ type Listener struct {
 	OnlyIPv6 bool
 }
 
+// Accepts reports whether the socket gets the packets that arrive on its port for the local address a.
+func (l Listener) Accepts(a netip.Addr) bool {
+	bound := l.At.Addr()
+	coversFamily := bound.Is4() == a.Is4() || (bound.Is6() && !l.OnlyIPv6)
+	return bound == a || (bound.IsUnspecified() && coversFamily)
+}
+
 // Managers describes the network managers on this host, which may undo haldir's changes. Only systemd-networkd is
 // covered.
 type Managers struct {
