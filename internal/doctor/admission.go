@@ -63,6 +63,9 @@ type Ports struct {
 	Used []string
 	// Reached lists those of Listening.Alternatives that have had a client, on any node. The daemon fills it in too.
 	Reached []string
+	// Needed lists the ports on which a tracked server has had clients and still listens, so that it has to listen
+	// there on every node. The daemon fills it in too. Missing lists those in Input.Needed that have no listener here.
+	Needed, Missing []string
 	// Incomplete is set if the firewall test was inconclusive for any port.
 	Incomplete bool
 	// Doubt says why the firewall test was inconclusive for one of the block's services. It's empty if every service
@@ -86,6 +89,13 @@ func (p Ports) AllClosed() bool { return len(p.Closed) > 0 && len(p.Open) == 0 &
 func (p *Ports) AddUsed(port string) {
 	if len(p.Used) < maxPorts {
 		p.Used = slicesx.Include(p.Used, port)
+	}
+}
+
+// AddNeeded adds a port to Needed, unless that list is full.
+func (p *Ports) AddNeeded(port string) {
+	if len(p.Needed) < maxPorts {
+		p.Needed = slicesx.Include(p.Needed, port)
 	}
 }
 
@@ -126,6 +136,10 @@ func (e *examination) portsByBlock() map[string]Ports {
 			}
 			all[v.Name] = p
 		}
+		if p, tracks := all[v.Name]; tracks {
+			p.Missing = e.missingPorts(v)
+			all[v.Name] = p
+		}
 	}
 	obstacles := e.outcomes().obstacles()
 	// We can't use e.served here: it depends on the interfaces, which the daemon may skip reading if there's no
@@ -134,6 +148,26 @@ func (e *examination) portsByBlock() map[string]Ports {
 		all[s.VRRP] = e.addServicePorts(all[s.VRRP], s, obstacles)
 	}
 	return all
+}
+
+// missingPorts returns the ports that clients use on another node, but on which nothing listens at the block's VIPs
+// here. It returns nil while a tracked server doesn't listen at all, which is for its tracker to report.
+func (e *examination) missingPorts(v config.VRRP) []string {
+	needed := e.Needed[v.Name]
+	isDown := func(s trackedServer) bool { return !e.listens(s.protocol, s.at) }
+	compares := len(needed) > 0 && len(TrackedPorts(e.Config, v)) > 0
+	if !compares || slices.ContainsFunc(trackedServers(e.Config, v), isDown) {
+		return nil
+	}
+	vips := e.clientAddresses(v)
+	listening := make(map[string]bool)
+	for _, l := range e.Host.Listeners {
+		if slices.ContainsFunc(vips, l.Accepts) {
+			listening[PortName(l.At.Port(), l.Protocol)] = true
+		}
+	}
+	missing := slicesx.Filter(needed, func(port string) bool { return !listening[port] })
+	return missing[:min(len(missing), maxPorts)]
 }
 
 // decisive returns the requests that count when we decide whether a port is open. It leaves out requests to an "also"

@@ -27,6 +27,8 @@ type Input struct {
 	Segment *facts.Segment
 	// Reached holds the VIPs and TCP ports to which any node has seen a client connect. Only Inspect uses it.
 	Reached map[netip.AddrPort]bool
+	// Needed holds the other nodes' Ports.Needed, by block name. Only Inspect uses it.
+	Needed map[string][]string
 }
 
 // examination is the state of one run of the doctor: the input, the roles that this host has according to the config,

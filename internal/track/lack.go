@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // A router whose host lacks something becomes a last resort, whatever its configured priority is. A node decides this
@@ -36,6 +37,8 @@ type Lack struct {
 	Tried bool `json:"tried,omitempty"`
 	// Minor is true if most clients are served despite the lack. Such a lack affects only the priority.
 	Minor bool `json:"minor,omitempty"`
+	// DefaultRoute is the IP family whose default route the host has lost, or zero for any other lack.
+	DefaultRoute vrrp.Family `json:"default_route,omitempty"`
 }
 
 // Hindrance returns the lack as a hindrance, which is zero if nothing is lacking.

@@ -80,7 +80,8 @@ func (g *gateway) want(when string, want result) Inspection {
 	var found Inspection
 	inspect := func() bool {
 		g.now = g.now.Add(time.Hour)
-		g.node.Do(g, func() { found = g.inspector.Inspect(g.Context(), g.now, g.config, g.elsewhere...) })
+		peers := FromPeers{Reached: g.elsewhere}
+		g.node.Do(g, func() { found = g.inspector.Inspect(g.Context(), g.now, g.config, peers) })
 		return !found.Ports["edge"].Incomplete
 	}
 	testenv.Await(g, "the links to come up", inspect)

@@ -6,8 +6,9 @@
 //     each real server's counters and, if those have changed, a sample: the first few thousand entries of the
 //     connection table. A TCP connection that gets past its handshake between two samples shows that clients are
 //     served. One that stays half-open while the client repeats its SYN is a failed attempt.
-//   - Inspector examines this host. It checks that tracked servers listen on the VIPs, and sends test packets through
-//     the firewall. It also watches the conntrack table and the permissions of the programs that checks run.
+//   - Inspector examines this host. It checks that tracked servers listen on the VIPs and that servers accept
+//     their clients, and sends test packets through the firewall. It also watches the conntrack table and the
+//     permissions of the programs that checks run.
 //
 // A Watcher runs both outside the director's loop and hands the loop a Report. Inputs.Findings then combines that with
 // the health check results into one Finding per [[vrrp]] block: an outage, a doubt, or proof that clients are served. A

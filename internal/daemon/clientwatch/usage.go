@@ -32,6 +32,7 @@ type usage struct {
 	// reached holds those of doctor.Listening.Alternatives that have had a client, here or on another node. It doesn't
 	// expire, because which VIP clients use is still known on a quiet night.
 	reached map[netip.AddrPort]bool
+	needs   needs
 	// nextRead and nextWatch are the earliest times to list the open connections and to watch for short ones again.
 	nextRead, nextWatch time.Time
 	endWatch            tcpconn.EndWatch // nil unless we're watching for short connections
@@ -43,7 +44,15 @@ type usage struct {
 func (u *usage) read(ctx context.Context, now time.Time, listening map[string]doctor.Listening) []netip.AddrPort {
 	needed := neededConnections(listening)
 	all := slices.Collect(maps.Keys(needed))
-	used := slices.Concat(u.readShort(now, needed), u.readOpen(ctx, now, all))
+	short := u.readShort(now, needed)
+	open := u.readOpen(ctx, now, all)
+	for at, count := range short.Requests {
+		u.needs.see(now, at, count)
+	}
+	for _, at := range open {
+		u.needs.see(now, at, 1)
+	}
+	used := slices.Concat(short.Used, open)
 	for block, l := range listening {
 		for _, at := range l.All {
 			if slices.Contains(used, at) {
@@ -109,21 +118,20 @@ func (u *usage) readOpen(ctx context.Context, now time.Time, endpoints []netip.A
 	return used
 }
 
-// readShort returns the endpoints that have had enough short connections since the last call, and starts watching for
-// more unless the host is too busy. needed says how many are enough for each endpoint.
-func (u *usage) readShort(now time.Time, needed map[netip.AddrPort]int) (used []netip.AddrPort) {
-	busy := false
+// readShort returns the short connections since the last call, and starts watching for more unless the host is too
+// busy. needed says how many it takes for each endpoint to count as used.
+func (u *usage) readShort(now time.Time, needed map[netip.AddrPort]int) (short tcpconn.Short) {
 	if u.endWatch != nil {
-		used, busy = u.endWatch()
+		short = u.endWatch()
 		u.endWatch = nil
 	}
-	if busy {
+	if short.Busy {
 		u.nextWatch = now.Add(busyPause)
 	}
 	if len(needed) > 0 && !now.Before(u.nextWatch) {
 		u.endWatch, _ = tcpconn.WatchShort(needed)
 	}
-	return used
+	return short
 }
 
 func (u *usage) record(now time.Time, block, port string) {

@@ -55,7 +55,7 @@ func (d *database) connect(from *testenv.Netns, to string) (hangUp func()) {
 func (d *database) usedPorts() (used []string) {
 	c, _ := tracking("tcp", "", 8404)
 	c.Services = nil
-	d.node.Do(d, func() { used = d.inspector.Inspect(d.Context(), time.Now(), c).Ports["edge"].Used })
+	d.node.Do(d, func() { used = d.inspector.Inspect(d.Context(), time.Now(), c, FromPeers{}).Ports["edge"].Used })
 	return used
 }
 

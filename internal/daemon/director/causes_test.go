@@ -118,7 +118,7 @@ var Incidents = []Incident{
 			one.failover()
 		}),
 	seenByBoth("a full conntrack table", proxies, Expected{api.PairDiffers, api.CauseHost, "lvs2", "nf_conntrack_max"},
-		func(_, two *machine) { two.node.onLoop(func() { two.node.director.host.conntrack.Full = true }) }),
+		func(_, two *machine) { two.node.onLoop(func() { two.node.director.clients.conntrack.Full = true }) }),
 	{
 		Name:   "a power cut",
 		LVS1:   lostBackup(api.CauseSilent, "lvs2 is up"),

@@ -12,8 +12,9 @@ import (
 
 // clients holds the evidence from the kernel on whether this node's clients are being served.
 type clients struct {
-	report clientwatch.Report      // the latest reading from watchClients
-	ports  map[string]doctor.Ports // the state of the ports that clients use, by block name; replaced, never modified
+	report    clientwatch.Report      // the latest reading from watchClients
+	ports     map[string]doctor.Ports // the state of the clients' ports, by block name; replaced, never modified
+	conntrack clientwatch.Conntrack   // how full the conntrack table is
 	// findings caches the conclusions drawn from report, by block name, because any turn of the loop may need them.
 	// derive refreshes them at least once a second.
 	findings map[string]clientwatch.Finding
@@ -22,21 +23,24 @@ type clients struct {
 // inputs gathers what package clientwatch needs to judge whether clients are being served.
 func (c *clients) inputs(v nodeview.View, h *health) clientwatch.Inputs {
 	return clientwatch.Inputs{
-		Now:    v.Now,
-		Config: v.Config,
-		Roles:  v.Roles,
-		Pools:  v.Pools,
-		Probes: h.probes,
-		Health: h.verdicts,
-		Report: c.report,
-		Ports:  c.ports,
+		Now:       v.Now,
+		Config:    v.Config,
+		Roles:     v.Roles,
+		Pools:     v.Pools,
+		Probes:    h.probes,
+		Health:    h.verdicts,
+		Report:    c.report,
+		Ports:     c.ports,
+		Conntrack: c.conntrack,
 	}
 }
 
 // derive refreshes and returns the findings on whether each block's clients are being served.
-func (c *clients) derive(v nodeview.View, h *health) map[string]clientwatch.Finding {
+func (c *clients) derive(v nodeview.View, h *health, lacks lackRecords) map[string]clientwatch.Finding {
 	if h.probes != nil {
-		c.findings = c.inputs(v, h).Findings()
+		in := c.inputs(v, h)
+		in.NoDefaultRoute = lacks.withoutDefaultRoute()
+		c.findings = in.Findings()
 	}
 	return c.findings
 }

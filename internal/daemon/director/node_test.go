@@ -324,9 +324,9 @@ func (n *testNode) startDirector() {
 
 // inspect returns n.inspection. On a node without services, it adds that the known servers listen.
 func (n *testNode) inspect(
-	_ context.Context, _ time.Time, c *config.Config, reached ...netip.AddrPort,
+	_ context.Context, _ time.Time, c *config.Config, peers clientwatch.FromPeers,
 ) clientwatch.Inspection {
-	n.reached.Store(&reached)
+	n.reached.Store(&peers.Reached)
 	if n.inspector != nil {
 		return n.inspector(c)
 	}

@@ -90,6 +90,7 @@ func (f Facts) Hindrances(r Router, member Member) Hindrances {
 	master, _ := r.Master()
 	// A port that is closed on both nodes does not count against this one.
 	closed := slicesx.Filter(r.ClientPorts(member.ClosedPorts), master.OpenPorts.Has)
+	missing := r.UnservedPorts(member)
 	takesPart := member.Master || member.CanTakeOver // in the election
 	absenceExplained := member.Truncated || member.Ineligible.MakesIneligible()
 	claimsToLead := member.Leader && !member.Master && !replica
@@ -102,6 +103,7 @@ func (f Facts) Hindrances(r Router, member Member) Hindrances {
 	add(!takesPart && !absenceExplained, hindrance.Of(hindrance.Absent))
 	add(len(unserved) > 0, hindrance.Of(hindrance.Pools, unserved...))
 	add(len(closed) > 0, hindrance.Of(hindrance.Firewall, closed...))
+	add(len(missing) > 0, hindrance.Of(hindrance.NotListening, missing...))
 	add(len(unchecked) > 0, hindrance.Of(hindrance.Unchecked, unchecked...))
 	add(n.OtherConfig, hindrance.Of(hindrance.OtherConfig))
 	add(replica, member.Ineligible)

@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -77,4 +78,30 @@ func (r *Router) compareFirewalls() {
 			return
 		}
 	}
+}
+
+// UnservedPorts returns the ports on which a node doesn't listen, although they have clients on another node that does.
+func (r Router) UnservedPorts(member Member) []string {
+	return slicesx.Filter(member.MissingPorts.All(), func(port string) bool {
+		return slices.ContainsFunc(r.Members, func(other Member) bool { return other.NeededPorts.Has(port) })
+	})
+}
+
+// compareListeners sets the master's Outage if it doesn't listen on a port that clients used on the previous master.
+func (r *Router) compareListeners() {
+	i := slices.IndexFunc(r.Members, func(m Member) bool { return m.Master })
+	if i < 0 || r.Members[i].Outage != "" {
+		return
+	}
+	master := &r.Members[i]
+	if missing := r.UnservedPorts(*master); len(missing) > 0 {
+		master.Outage = hindrance.Of(hindrance.NotListening, missing...).String()
+		master.Remedy = ListenRemedy(master.Node, missing)
+	}
+}
+
+// ListenRemedy returns the advice for a node that doesn't listen on ports that clients use.
+func ListenRemedy(node string, ports []string) string {
+	const advice = "configure the server on %s to listen on %s, as it does on the other node"
+	return fmt.Sprintf(advice, node, phrase.And(ports))
 }

@@ -1,6 +1,7 @@
 package eligibility
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -63,6 +64,31 @@ func TestPortOfAServiceHindersABackupButOnlyTheMasterReportsAnOutage(t *testing.
 	}
 	if outage := r.At("lvs2").Outage; outage != "" {
 		t.Errorf("the outage is %q, although the master reports none", outage)
+	}
+}
+
+func TestNodeHasToListenOnThePortsThatClientsUseOnAnother(t *testing.T) {
+	database := []string{"5432/tcp"}
+	factsWith := func(master, backup doctor.Ports) (Facts, Router) {
+		s := asBackup()
+		s.Config.Services = nil
+		s.report.NeededPorts = hindrance.NamesOf(master.Needed...)
+		s.report.MissingPorts = hindrance.NamesOf(master.Missing...)
+		s.Ports = map[string]doctor.Ports{"edge": backup}
+		f := s.Facts()
+		return f, f.Router("edge")
+	}
+	f, r := factsWith(doctor.Ports{Needed: database}, doctor.Ports{Missing: database})
+	objections := f.Objections(r, r.At("lvs2"), r.At("lvs1"))
+	if !slices.Contains(objections, hindrance.Of(hindrance.NotListening, database...)) {
+		t.Errorf("the objections to a handover are %v, want the port", objections)
+	}
+	f, r = factsWith(doctor.Ports{}, doctor.Ports{Missing: database})
+	if h := f.Hindrances(r, r.At("lvs1")); h.Has(hindrance.NotListening) {
+		t.Errorf("the master no longer needs the port, but the backup's hindrances are %v", h)
+	}
+	if _, r = factsWith(doctor.Ports{Missing: database}, doctor.Ports{Needed: database}); r.At("lvs2").Outage == "" {
+		t.Error("the new master lacks the port, but has no outage")
 	}
 }
 

@@ -32,7 +32,7 @@ func (v *View) addAnycast(s *api.Status) {
 			Text:      judged.Text,
 			Lines:     judged.Lines,
 			Remedy:    judged.Remedy,
-			Evidence:  v.withPortOnlyCaveat(v.evidence(judged, eligibility.Facts{})),
+			Evidence:  v.evidence(judged, eligibility.Facts{}),
 			Served:    judged.Served,
 			By:        append([]string{}, judged.By...), // never null in JSON
 			Nodes:     []string{s.Node},

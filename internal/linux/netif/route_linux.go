@@ -131,6 +131,9 @@ func (RealServer) ReplyWays(ctx context.Context, from netip.Addr) ([]Route, erro
 	return routes, nil
 }
 
+// RemoteAddress returns an address that only the default route leads to, for use with RouteTo.
+func RemoteAddress(ipv6 bool) netip.Addr { return sampleClients(ipv6)[0] }
+
 // sampleClients returns addresses that stand for all clients. No network uses them: RFC 2544 and RFC 5180 reserve
 // them for benchmarks. It returns several, so that lookups can find the different next hops of a multipath route.
 func sampleClients(ipv6 bool) []netip.Addr {

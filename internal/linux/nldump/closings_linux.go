@@ -30,8 +30,8 @@ func QueueClosings() (*Closings, error) {
 // End closes the queue. It returns the sockets in it, and whether it has overflowed.
 func (c *Closings) End() (closed []Socket, overflowed bool) {
 	defer unix.Close(c.fd)
-	const limit = 1000                                 // a busy host fills the queue while it is read
-	var message [unix.SizeofNlMsghdr + socketSize]byte // each datagram has one, whose attributes are cut off
+	const limit = 1000     // a busy host fills the queue while it is read
+	var message [2048]byte // each datagram has one
 	for range limit {
 		n, err := unix.Read(c.fd, message[:])
 		switch {
@@ -39,8 +39,8 @@ func (c *Closings) End() (closed []Socket, overflowed bool) {
 			overflowed = true
 		case err != nil: // the queue is empty
 			return closed, overflowed
-		case n == len(message):
-			closed = append(closed, decodeSocket(message[unix.SizeofNlMsghdr:]))
+		case n >= unix.SizeofNlMsghdr+socketSize:
+			closed = append(closed, decodeSocket(message[unix.SizeofNlMsghdr:n]))
 		}
 	}
 	return closed, true

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"net/netip"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -13,6 +14,7 @@ const (
 	socketFamilyAt = 0
 	socketStateAt  = 1
 	socketIDAt     = 4
+	socketQueueAt  = 56
 	socketInodeAt  = 68
 	socketSize     = 72
 
@@ -23,6 +25,17 @@ const (
 	idSize       = 48
 )
 
+// The layout of struct tcp_info, as far as Linux 4.6 has it.
+const (
+	lastSentAt     = 44
+	lastReceivedAt = 52
+	dataSegmentsAt = 152
+	infoSize       = 160
+)
+
+// infoAttribute is INET_DIAG_INFO, the attribute that holds a socket's struct tcp_info.
+const infoAttribute = 2
+
 // TCPStates is a set of states of TCP sockets, with one bit for each.
 type TCPStates uint32
 
@@ -31,6 +44,8 @@ const (
 	Listening TCPStates = 1 << unix.BPF_TCP_LISTEN
 	// Established selects the sockets whose handshake is complete, and that neither end has closed.
 	Established TCPStates = 1 << unix.BPF_TCP_ESTABLISHED
+	// Answerable selects the sockets whose handshake is complete, and that this end hasn't closed.
+	Answerable TCPStates = Established | 1<<unix.BPF_TCP_CLOSE_WAIT
 	// Connected selects the sockets that have a peer, apart from those in TIME_WAIT.
 	Connected TCPStates = 1<<unix.BPF_TCP_ESTABLISHED | 1<<unix.BPF_TCP_SYN_SENT | 1<<unix.BPF_TCP_SYN_RECV |
 		1<<unix.BPF_TCP_FIN_WAIT1 | 1<<unix.BPF_TCP_FIN_WAIT2 | 1<<unix.BPF_TCP_CLOSE_WAIT |
@@ -43,17 +58,41 @@ type Socket struct {
 	State         uint8  // such as unix.BPF_TCP_ESTABLISHED
 	Inode         uint32 // zero if no program has the socket open
 	OnlyIPv6      bool   // it listens, and has the option IPV6_V6ONLY
+	// Queue is the number of connections that are waiting to be accepted if the socket listens. Otherwise it's the
+	// number of bytes that the program has yet to read, in which the peer's FIN counts as one.
+	Queue uint32
+	// Activity is only set by TCPActivity and Closings.
+	Activity
 
 	family byte
 	id     [idSize]byte
 }
 
+// Activity says when a connection last carried data.
+type Activity struct {
+	// SinceSent and SinceReceived are the times since the last data in each direction, or else since the handshake.
+	SinceSent, SinceReceived time.Duration
+	// Received is true if the peer has sent any data.
+	Received bool
+}
+
 // Request returns the message by which the kernel finds exactly this socket, as for SOCK_DESTROY.
-func (s Socket) Request() []byte { return socketRequest(s.family, 1<<s.State, s.id) }
+func (s Socket) Request() []byte { return socketRequest(s.family, 1<<s.State, 0, s.id) }
 
 // TCPSockets lists the TCP sockets in some states, and returns what the function keep makes of those that it accepts.
 // The kernel needs the module tcp_diag.
 func TCPSockets[T any](ctx context.Context, states TCPStates, keep func(Socket) (T, bool)) ([]T, error) {
+	return tcpSockets(ctx, states, 0, keep)
+}
+
+// TCPActivity is like TCPSockets, but also reads each socket's Activity, which takes longer.
+func TCPActivity[T any](ctx context.Context, states TCPStates, keep func(Socket) (T, bool)) ([]T, error) {
+	return tcpSockets(ctx, states, 1<<(infoAttribute-1), keep)
+}
+
+func tcpSockets[T any](
+	ctx context.Context, states TCPStates, extensions byte, keep func(Socket) (T, bool),
+) ([]T, error) {
 	decode := func(body []byte) (none T, ok bool) {
 		if len(body) < socketSize {
 			return none, false
@@ -63,7 +102,7 @@ func TCPSockets[T any](ctx context.Context, states TCPStates, keep func(Socket) 
 	var all []T
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
 		var anySocket [idSize]byte
-		request := socketRequest(family, states, anySocket)
+		request := socketRequest(family, states, extensions, anySocket)
 		found, err := list(ctx, unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, request, decode)
 		if err != nil {
 			return nil, err
@@ -74,8 +113,8 @@ func TCPSockets[T any](ctx context.Context, states TCPStates, keep func(Socket) 
 }
 
 // socketRequest returns a struct inet_diag_req_v2.
-func socketRequest(family byte, states TCPStates, id [idSize]byte) []byte {
-	request := []byte{family, unix.IPPROTO_TCP, 0, 0} // no extensions, and padding
+func socketRequest(family byte, states TCPStates, extensions byte, id [idSize]byte) []byte {
+	request := []byte{family, unix.IPPROTO_TCP, extensions, 0} // the last byte is padding
 	request = binary.NativeEndian.AppendUint32(request, uint32(states))
 	return append(request, id[:]...)
 }
@@ -89,8 +128,23 @@ func decodeSocket(body []byte) Socket {
 		State:    body[socketStateAt],
 		Inode:    Uint32(body[socketInodeAt:]),
 		OnlyIPv6: body[socketStateAt] == unix.BPF_TCP_LISTEN && isOnlyIPv6(body[socketSize:]),
+		Queue:    Uint32(body[socketQueueAt:]),
+		Activity: decodeActivity(body[socketSize:]),
 		family:   family,
 		id:       [idSize]byte(id),
+	}
+}
+
+// decodeActivity reads the attributes of a socket. It returns the zero value if they have no struct tcp_info.
+func decodeActivity(attributes []byte) Activity {
+	info := Attribute(attributes, infoAttribute)
+	if len(info) < infoSize {
+		return Activity{}
+	}
+	return Activity{
+		SinceSent:     time.Duration(Uint32(info[lastSentAt:])) * time.Millisecond,
+		SinceReceived: time.Duration(Uint32(info[lastReceivedAt:])) * time.Millisecond,
+		Received:      Uint32(info[dataSegmentsAt:]) > 0,
 	}
 }
 

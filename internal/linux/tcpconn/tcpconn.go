@@ -24,6 +24,15 @@ type Socket struct {
 var ErrCannotReset = errors.New("this kernel cannot close the sockets of other programs" +
 	phrase.Remedy("a kernel with CONFIG_INET_DIAG_DESTROY"))
 
-// EndWatch ends WatchShort, and must be called once. It returns the endpoints that other hosts have used in the
-// meantime. The result busy is true if this host has closed too many sockets to see all of them.
-type EndWatch func() (used []netip.AddrPort, busy bool)
+// EndWatch ends WatchShort, and must be called once.
+type EndWatch func() Short
+
+// Short describes the connections from other hosts that have ended during WatchShort.
+type Short struct {
+	// Used lists the endpoints that have had enough connections.
+	Used []netip.AddrPort
+	// Requests counts each endpoint's connections on which the client sent data, which a port scan doesn't do.
+	Requests map[netip.AddrPort]int
+	// Busy is true if this host has closed too many sockets to see all of them.
+	Busy bool
+}

@@ -34,20 +34,24 @@ func WatchShort(needed map[netip.AddrPort]int) (EndWatch, error) {
 	if err != nil {
 		return nil, fmt.Errorf("watching TCP sockets: %w", err)
 	}
-	return func() ([]netip.AddrPort, bool) {
+	return func() Short {
 		closed, overflowed := queue.End()
 		t := newTally(needed)
+		requests := make(map[netip.AddrPort]int)
 		for _, s := range closed {
 			t.add(s)
+			if s.Received && needed[s.Local] > 0 && !t.isOwn(s.Remote.Addr()) {
+				requests[s.Local]++
+			}
 		}
-		return t.used, overflowed
+		return Short{Used: t.used, Requests: requests, Busy: overflowed}
 	}, nil
 }
 
 // tally finds the endpoints that have enough connections from other hosts.
 type tally struct {
 	needed map[netip.AddrPort]int // how many more each needs
-	own    map[netip.Addr]bool    // the clients that are this host
+	own    map[netip.Addr]bool    // whether each client is this host
 	used   []netip.AddrPort
 }
 
@@ -56,16 +60,19 @@ func newTally(needed map[netip.AddrPort]int) *tally {
 }
 
 func (t *tally) add(s nldump.Socket) {
-	client := s.Remote.Addr()
-	if t.needed[s.Local] == 0 || t.own[client] {
-		return
-	}
-	if HasLocalRoute(client) {
-		t.own[client] = true
+	if t.needed[s.Local] == 0 || t.isOwn(s.Remote.Addr()) {
 		return
 	}
 	t.needed[s.Local]--
 	if t.needed[s.Local] == 0 {
 		t.used = append(t.used, s.Local)
 	}
+}
+
+// isOwn reports whether a client is this host.
+func (t *tally) isOwn(client netip.Addr) bool {
+	if _, known := t.own[client]; !known {
+		t.own[client] = HasLocalRoute(client)
+	}
+	return t.own[client]
 }

@@ -103,6 +103,7 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 		"internal/drill/death.go":                true,
 		"internal/drill/measure.go":              true,
 		"internal/daemon/cleanup.go":             true,
+		"internal/daemon/clientwatch/queues.go":  true,
 		"internal/daemon/clientwatch/usage.go":   true,
 		"internal/daemon/clientwatch/watcher.go": true,
 	}
@@ -168,6 +169,7 @@ func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 		"internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api",
 		"internal/drill/probe", "internal/drill/wire", "internal/linux/privilege", "internal/lab", "test",
 		"internal/linux/relay", "internal/linux/tcpconn", "internal/linux/memlock", "internal/linux/pidfd",
+		"internal/linux/conntrack",
 	}
 	for _, f := range tree(t) {
 		if f.test || under(f.dir, allowed...) {

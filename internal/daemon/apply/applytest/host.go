@@ -63,6 +63,8 @@ type Host struct {
 	NoModules  map[string]bool // the kernel modules that Module reports as absent
 	// NoAddress, if not nil, is called for each desired VIP. If it returns an error, adding that VIP fails.
 	NoAddress func(netif.Address) error
+	// Route, if set, answers the lookups of RouteTo.
+	Route func(to netip.Addr) (netif.Route, error)
 	// AddTakes is how long it takes to add VIPs while the host has no addresses at all.
 	AddTakes time.Duration
 	// EarlyPaused is the value that was last passed to PauseEarly.
@@ -102,8 +104,15 @@ func (h *Host) ipvs() ipvsctl.Handle {
 // IPVS returns a handle that records changes to the IPVS table and the sync daemons for Did.
 func (h *Host) IPVS() IPVS { return &ipvs{Handle: h.ipvs(), FakeSync: h.FakeSync, Host: h} }
 
-// RouteTo implements apply.Host. It returns an empty route, so no address appears to be behind a router.
-func (h *Host) RouteTo(context.Context, netip.Addr) (netif.Route, error) { return netif.Route{}, nil }
+// RouteTo implements apply.Host. Unless Route is set, no address appears to be behind a router.
+func (h *Host) RouteTo(_ context.Context, to netip.Addr) (netif.Route, error) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	if h.Route == nil {
+		return netif.Route{}, nil
+	}
+	return h.Route(to)
+}
 
 // Counters implements apply.Host.
 func (h *Host) Counters(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {

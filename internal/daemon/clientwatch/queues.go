@@ -1,0 +1,181 @@
+package clientwatch
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
+)
+
+const (
+	// longWait is how long a connection has to wait to be accepted before it's worth following the queue closely.
+	longWait = time.Second
+	// queueShare limits the load on a busy proxy, whose queue is rarely empty: unless a connection has had a longWait,
+	// we wait this many times as long as it took to list the connections before we do so again.
+	queueShare = 10
+)
+
+// queueWatch notices a server on this host that has stopped accepting its clients' connections. A port check can't,
+// because the kernel completes the handshake. The zero value is ready to use.
+//
+// A server that's slow still moves its accept queue. One that has reached its connection limit doesn't, but it has
+// open connections and attends to them.
+type queueWatch struct {
+	queues   map[tcpconn.Listener]queue // those that weren't empty in the last inspection
+	nextRead time.Time                  // the earliest time to list the connections again
+}
+
+// queue is what an inspection found out about a listener's accept queue.
+type queue struct {
+	oldest tcpconn.Connection
+	length int
+	// blocks names the blocks whose clients have been seen waiting, and hangs is true if the server has shown that it
+	// hangs. Both last for as long as the queue doesn't move, because the clients that prove them may give up.
+	blocks []string
+	hangs  bool
+}
+
+// examine returns an entry for each block and port whose clients have been waiting to be accepted since the last
+// inspection. It's Closed if the server hangs, and Doubtful if it may be at its connection limit. It ignores errors,
+// because without tcp_diag the trackers are all the evidence there is.
+func (w *queueWatch) examine(ctx context.Context, now time.Time, c *config.Config) []doctor.ClientPort {
+	if now.Before(w.nextRead) {
+		return nil
+	}
+	queues, _ := tcpconn.ReadQueues(ctx)
+	if !slices.ContainsFunc(slices.Collect(maps.Values(queues)), func(length int) bool { return length > 0 }) {
+		w.queues = nil
+		return nil
+	}
+	began := time.Now()
+	loads, _ := queues.ReadLoads(ctx)
+	if !slices.ContainsFunc(slices.Collect(maps.Values(loads)), hasLongWait) {
+		w.nextRead = now.Add(queueShare * time.Since(began))
+	}
+	return w.judge(c, queueReading{queues: queues, loads: loads, processes: facts.ListeningProcesses})
+}
+
+func hasLongWait(l *tcpconn.Load) bool { return l.Waited >= longWait }
+
+// queueReading is one reading of this host's listeners and their connections.
+type queueReading struct {
+	queues    tcpconn.Queues
+	loads     map[tcpconn.Listener]*tcpconn.Load
+	processes func() []facts.Process // only called if a queue is stuck, because it's expensive
+}
+
+// judge compares a reading with the queues of the last inspection, remembers it, and returns what examine does.
+func (w *queueWatch) judge(c *config.Config, r queueReading) (all []doctor.ClientPort) {
+	before := w.queues
+	w.queues = make(map[tcpconn.Listener]queue)
+	var stuck []tcpconn.Listener
+	for l, load := range r.loads {
+		if len(load.Waiting) == 0 {
+			continue
+		}
+		q := queue{oldest: load.Oldest, length: r.queues[l], blocks: waitingBlocks(c, l.Port, load)}
+		if old := before[l]; old.oldest == q.oldest && old.length <= q.length {
+			q.blocks = slicesx.Include(q.blocks, old.blocks...)
+			q.hangs = old.hangs
+			if len(q.blocks) > 0 {
+				stuck = append(stuck, l)
+			}
+		}
+		w.queues[l] = q
+	}
+	if len(stuck) == 0 {
+		return nil
+	}
+
+	slices.SortFunc(stuck, func(a, b tcpconn.Listener) int {
+		return cmp.Or(cmp.Compare(a.Port, b.Port), a.Addr.Compare(b.Addr))
+	})
+	processes := r.processes()
+	for _, l := range stuck {
+		q := w.queues[l]
+		s := r.serverOf(l, processes)
+		q.hangs = !s.works && (q.hangs || s.stopped || s.neglects || !s.hasConnections)
+		w.queues[l] = q
+		for _, block := range q.blocks {
+			all = append(all, describeQueue(block, l.Port, q.hangs))
+		}
+	}
+	return all
+}
+
+// waitingBlocks returns the names of the blocks that have clients in the accept queue of a port. It leaves out blocks
+// with services, whose clients are meant to reach the real servers. On a tracked port, any connection counts.
+func waitingBlocks(c *config.Config, port uint16, load *tcpconn.Load) (names []string) {
+	for _, v := range c.Blocks() {
+		waiting, isClient := false, false
+		for _, vip := range v.VIPs() {
+			client, waits := load.Waiting[vip]
+			waiting = waiting || waits
+			isClient = isClient || client
+		}
+		if !waiting || doctor.HasServices(c, v) {
+			continue
+		}
+		tracked := slices.Contains(doctor.TrackedPorts(c, v), port)
+		if tracked || (isClient && !doctor.IsAdministrative(c, port)) {
+			names = append(names, v.Name)
+		}
+	}
+	return names
+}
+
+// serverSigns says what a server's processes and connections show about it.
+type serverSigns struct {
+	hasConnections bool // it has open connections, so it may be at its limit
+	works          bool // it has sent or read data since the last inspection
+	neglects       bool // it leaves a client's data unread
+	stopped        bool // one of its processes is suspended
+}
+
+// serverOf returns the signs of the server that owns a listener. They cover all of its ports, since those may share a
+// connection limit. If we can't see its processes, all listeners on this host count as its own.
+func (r queueReading) serverOf(listener tcpconn.Listener, processes []facts.Process) (s serverSigns) {
+	own := make(map[tcpconn.Listener]bool)
+	for _, p := range processes {
+		listeners := slicesx.Map(p.Listens, tcpconn.ListenerAt)
+		if !slices.Contains(listeners, listener) {
+			continue
+		}
+		s.stopped = s.stopped || p.Stopped
+		for _, l := range listeners {
+			own[l] = true
+		}
+	}
+	for l, load := range r.loads {
+		if len(own) > 0 && !own[l] {
+			continue
+		}
+		s.hasConnections = s.hasConnections || load.Accepted > 0
+		s.works = s.works || load.Idle < inspectEvery
+		s.neglects = s.neglects || ((own[l] || l == listener) && load.Unread >= longWait)
+	}
+	return s
+}
+
+// describeQueue returns the entry for a port whose accept queue doesn't move.
+func describeQueue(block string, port uint16, hangs bool) doctor.ClientPort {
+	if !hangs {
+		const doubt = "whether new clients get answers: the server on port %d keeps them waiting, " +
+			"perhaps because it's at its connection limit"
+		return doctor.ClientPort{Router: block, State: doctor.Doubtful, What: fmt.Sprintf(doubt, port)}
+	}
+	return doctor.ClientPort{
+		Router: block,
+		State:  doctor.Closed,
+		What:   fmt.Sprintf("the server on port %d has stopped accepting connections", port),
+		Remedy: fmt.Sprintf("restart the server on port %d, which seems to hang", port),
+	}
+}

@@ -1,0 +1,140 @@
+package clientwatch
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// dial opens a connection from the client, which stays in the accept queue until the test accepts it.
+func (d *database) dial(to string) (conn net.Conn) {
+	var err error
+	d.client.Do(d, func() { conn, err = net.DialTimeout("tcp", to, testenv.Patience) })
+	testenv.Must(d, err)
+	d.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
+func (d *database) accept(port uint16) net.Conn {
+	conn, err := d.listeners[port].Accept()
+	testenv.Must(d, err)
+	d.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
+// inspectQueues judges the kernel's accept queues as if nothing had happened for the given time, and returns the states
+// of the stuck ones.
+func (d *database) inspectQueues(idle time.Duration, processes ...facts.Process) (states []doctor.ClientPortState) {
+	r := queueReading{processes: func() []facts.Process { return processes }}
+	d.node.Do(d, func() {
+		var err error
+		r.queues, err = tcpconn.ReadQueues(d.Context())
+		testenv.Must(d, err)
+		r.loads, err = r.queues.ReadLoads(d.Context())
+		testenv.Must(d, err)
+	})
+	for _, load := range r.loads {
+		if load.Accepted > 0 {
+			load.Idle += idle
+		}
+		if load.Unread > 0 {
+			load.Unread += idle
+		}
+	}
+	c, _ := tracking("tcp", "", 8404)
+	c.Services = nil
+	for _, p := range d.inspector.queues.judge(c, r) {
+		states = append(states, p.State)
+	}
+	return states
+}
+
+func process(stopped bool, ports ...uint16) (p facts.Process) {
+	for _, port := range ports {
+		p.Listens = append(p.Listens, netip.AddrPortFrom(netip.IPv6Unspecified(), port))
+	}
+	p.Stopped = stopped
+	return p
+}
+
+func TestAcceptQueuesTellAHungServerFromABusyOne(t *testing.T) {
+	const vip = "192.0.2.100"
+	hangs, unclear := []doctor.ClientPortState{doctor.Closed}, []doctor.ClientPortState{doctor.Doubtful}
+	// atLimit leaves one connection open on a port, and a client waiting on port 80.
+	atLimit := func(port uint16) func(*database) {
+		return func(d *database) {
+			d.dial(fmt.Sprint(vip, ":", port))
+			d.accept(port)
+			d.dial(vip + ":80")
+		}
+	}
+	tests := map[string]struct {
+		before, between func(*database)
+		processes       []facts.Process
+		want            []doctor.ClientPortState
+	}{
+		"an idle site":               {},
+		"a client waits":             {before: func(d *database) { d.dial(vip + ":5432") }, want: hangs},
+		"a scan of the tracked port": {before: func(d *database) { _ = d.dial(vip + ":8404").Close() }, want: hangs},
+		"a scan of another port":     {before: func(d *database) { _ = d.dial(vip + ":9100").Close() }},
+		"the node's own address":     {before: func(d *database) { d.dial("192.0.2.1:9100") }},
+		"a client gave up after its request": {
+			before: func(d *database) {
+				conn := d.dial(vip + ":80")
+				_, _ = conn.Write([]byte("GET"))
+				_ = conn.Close()
+			},
+			want: hangs,
+		},
+		"a slow server": {
+			before:  func(d *database) { d.dial(vip + ":80"); d.dial(vip + ":80") },
+			between: func(d *database) { _ = d.accept(80).Close() },
+		},
+		"at its limit": {before: atLimit(80), want: unclear},
+		"at a limit for all ports": {
+			before: atLimit(5432), processes: []facts.Process{process(false, 80, 5432)}, want: unclear,
+		},
+		"next to a busy one": {before: atLimit(5432), processes: []facts.Process{process(false, 80)}, want: hangs},
+		"stopped while idle": {before: atLimit(80), processes: []facts.Process{process(true, 80)}, want: hangs},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			d := newDatabase(t)
+			if test.before != nil {
+				test.before(d)
+			}
+			if got := d.inspectQueues(0); got != nil {
+				t.Errorf("a single look finds %v", got)
+			}
+			if test.between != nil {
+				test.between(d)
+			}
+			if got := d.inspectQueues(inspectEvery, test.processes...); !slices.Equal(got, test.want) {
+				t.Errorf("the stuck queues are %v, want %v", got, test.want)
+			}
+		})
+	}
+}
+
+func TestServerThatLeavesRequestsUnreadHangsUnlessItSendsData(t *testing.T) {
+	d := newDatabase(t)
+	client := d.dial("192.0.2.100:80")
+	d.accept(80)
+	d.dial("192.0.2.100:80")
+	_, err := client.Write([]byte("GET"))
+	testenv.Must(t, err)
+	testenv.Await(t, "the server to count as hung", func() bool {
+		return slices.Contains(d.inspectQueues(inspectEvery), doctor.Closed)
+	})
+	if got := d.inspectQueues(0); slices.Contains(got, doctor.Closed) {
+		t.Error("it still counts as hung just after it was active")
+	}
+}
