@@ -113,9 +113,9 @@ func (r *Runner) Local(types ...string) {
 // of one by one to the sink. Call it before Run. The Runner's loop calls fn, which must not block.
 func (r *Runner) Digest(fn func(Digest)) { r.digests = fn }
 
-// Review makes the Runner pass each failed result to fn, and record what fn returns instead. Use it to make a failure
-// inconclusive when you know that the cause is on this host. Call Review before Run. The Runner's loop calls fn, which
-// must not block.
+// Review makes the Runner pass each failed result to fn, and record what fn returns instead. Use it when you know
+// more than the check, such as that the cause is on this host. Call Review before Run. The Runner's loop calls fn,
+// which must not block.
 func (r *Runner) Review(fn func(now time.Time, t Target, failure Result) Result) { r.review = fn }
 
 // UseKernelTimer makes the Runner wait with a timer of the kernel, which needs less CPU time than one of the Go

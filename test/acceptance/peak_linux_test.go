@@ -5,9 +5,11 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/test/acceptance/internal/judge"
@@ -29,6 +31,12 @@ func (r recipe) swingsInAPeak() bool {
 	return r.proxies() && r.checksAnswers() && r.router().Preempt && r.router().PreemptDelay == 0
 }
 
+// acceptsAnyAnswer reports whether the proxy's check only looks for a hang, so that a busy proxy keeps the VIP.
+func (r recipe) acceptsAnyAnswer() bool {
+	var options healthcheck.HTTP
+	return r.check().Options.Decode(&options) == nil && slices.Contains(options.Expect.Status, healthcheck.AnyStatus)
+}
+
 // mostSwings returns how often the timers let the address move in a time. Each round trip takes the timeouts of the
 // tracker and two elections.
 func (r recipe) mostSwings(d time.Duration) int {
@@ -48,7 +56,7 @@ func (c *cell) peakAtProxies() {
 
 	cost := judge.Cost{Delay: visit}
 	during, after := c.on(c.master), c.on(c.master)
-	if c.checksAnswers() {
+	if c.checksAnswers() && !c.acceptsAnyAnswer() {
 		cost.MovesBreak = true
 		during = c.onEither().withDetour(0, 3).within(peakSettles).but(judge.Impaired)
 		if !c.router().Preempt {

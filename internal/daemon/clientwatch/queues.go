@@ -9,19 +9,16 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/signs"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-const (
-	// longWait is how long a connection has to wait to be accepted before it's worth following the queue closely.
-	longWait = time.Second
-	// queueShare limits the load on a busy proxy, whose queue is rarely empty: unless a connection has had a longWait,
-	// we wait this many times as long as it took to list the connections before we do so again.
-	queueShare = 10
-)
+// queueShare limits the load on a busy proxy, whose queue is rarely empty: unless a connection has had a long wait, we
+// wait this many times as long as it took to list the connections before we do so again.
+const queueShare = 10
 
 // queueWatch notices a server on this host that has stopped accepting its clients' connections. A port check can't,
 // because the kernel completes the handshake. The zero value is ready to use.
@@ -63,7 +60,7 @@ func (w *queueWatch) examine(ctx context.Context, now time.Time, c *config.Confi
 	return w.judge(c, queueReading{queues: queues, loads: loads, processes: facts.ListeningProcesses})
 }
 
-func hasLongWait(l *tcpconn.Load) bool { return l.Waited >= longWait }
+func hasLongWait(l *tcpconn.Load) bool { return l.Waited >= signs.LongWait }
 
 // queueReading is one reading of this host's listeners and their connections.
 type queueReading struct {
@@ -101,8 +98,8 @@ func (w *queueWatch) judge(c *config.Config, r queueReading) (all []doctor.Clien
 	processes := r.processes()
 	for _, l := range stuck {
 		q := w.queues[l]
-		s := r.serverOf(l, processes)
-		q.hangs = !s.works && (q.hangs || s.stopped || s.neglects || !s.hasConnections)
+		s := signs.Of(l, r.loads, processes, inspectEvery)
+		q.hangs = s.Hangs() || (q.hangs && !s.Works)
 		w.queues[l] = q
 		for _, block := range q.blocks {
 			all = append(all, describeQueue(block, l.Port, q.hangs))
@@ -130,39 +127,6 @@ func waitingBlocks(c *config.Config, port uint16, load *tcpconn.Load) (names []s
 		}
 	}
 	return names
-}
-
-// serverSigns says what a server's processes and connections show about it.
-type serverSigns struct {
-	hasConnections bool // it has open connections, so it may be at its limit
-	works          bool // it has sent or read data since the last inspection
-	neglects       bool // it leaves a client's data unread
-	stopped        bool // one of its processes is suspended
-}
-
-// serverOf returns the signs of the server that owns a listener. They cover all of its ports, since those may share a
-// connection limit. If we can't see its processes, all listeners on this host count as its own.
-func (r queueReading) serverOf(listener tcpconn.Listener, processes []facts.Process) (s serverSigns) {
-	own := make(map[tcpconn.Listener]bool)
-	for _, p := range processes {
-		listeners := slicesx.Map(p.Listens, tcpconn.ListenerAt)
-		if !slices.Contains(listeners, listener) {
-			continue
-		}
-		s.stopped = s.stopped || p.Stopped
-		for _, l := range listeners {
-			own[l] = true
-		}
-	}
-	for l, load := range r.loads {
-		if len(own) > 0 && !own[l] {
-			continue
-		}
-		s.hasConnections = s.hasConnections || load.Accepted > 0
-		s.works = s.works || load.Idle < inspectEvery
-		s.neglects = s.neglects || ((own[l] || l == listener) && load.Unread >= longWait)
-	}
-	return s
 }
 
 // describeQueue returns the entry for a port whose accept queue doesn't move.

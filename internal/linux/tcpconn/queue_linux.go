@@ -43,8 +43,8 @@ func ReadQueues(ctx context.Context) (Queues, error) {
 	return all, nil
 }
 
-// listenerOf returns the listener that gets the connections to a local address and port, if there is one.
-func (q Queues) listenerOf(local netip.AddrPort) (l Listener, found bool) {
+// ListenerOf returns the listener that gets the connections to a local address and port, if there is one.
+func (q Queues) ListenerOf(local netip.AddrPort) (l Listener, found bool) {
 	l = ListenerAt(local)
 	if _, found = q[l]; !found {
 		l.Addr = netip.Addr{}
@@ -75,7 +75,7 @@ type Load struct {
 func (q Queues) ReadLoads(ctx context.Context) (map[Listener]*Load, error) {
 	all := make(map[Listener]*Load)
 	_, err := nldump.TCPActivity(ctx, nldump.Answerable, func(s nldump.Socket) (none struct{}, keep bool) {
-		if l, found := q.listenerOf(s.Local); found {
+		if l, found := q.ListenerOf(s.Local); found {
 			if all[l] == nil {
 				all[l] = &Load{Waiting: make(map[netip.Addr]bool), Idle: math.MaxInt64}
 			}
