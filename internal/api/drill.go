@@ -38,6 +38,8 @@ type DrillNote struct {
 	Fault  string `json:"fault"`            // the name of the fault
 	What   string `json:"what"`             // "began", "taken back", "not taken back", "accepted", or the drill's result
 	Detail string `json:"detail,omitempty"` // more about it
+	Reason string `json:"reason,omitempty"` // the operator's reason for the drill
+	Moves  bool   `json:"moves,omitempty"`  // the fault takes the VIPs from this node
 }
 
 // NoteDrill adds a journal entry about a drill.

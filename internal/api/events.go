@@ -21,10 +21,13 @@ type EventsRequest struct {
 	// Others also requests the events of other nodes, limited to events that affect clients. This takes at most a
 	// few seconds.
 	Others bool
+	// Pair requests all events of the other nodes instead. It needs the pair key, and only works on the Unix socket.
+	Pair bool
 }
 
 // EventsResult lists the selected events, the oldest first.
 type EventsResult struct {
+	Node   string          `json:"node"`             // the name of this node
 	Events []journal.Event `json:"events"`           // the events of this node
 	Others []OtherEvents   `json:"others,omitempty"` // the events of other nodes, if requested
 }
@@ -33,6 +36,17 @@ type EventsResult struct {
 type OtherEvents struct {
 	Node   string          `json:"node"`   // the name of the node
 	Events []journal.Event `json:"events"` // its events, the oldest first
+	// Problem is why the node's events are missing, if they are.
+	Problem string `json:"problem,omitempty"`
+	// Ahead is how far the node's clock is ahead of this node's, if a difference was noticed. It is negative if the
+	// clock is behind.
+	Ahead Milliseconds `json:"ahead_ms,omitempty"`
+}
+
+// History is a node's answer to another node that asks for its events.
+type History struct {
+	At     time.Time       `json:"at"` // the current time on the clock that the events' times refer to
+	Events []journal.Event `json:"events"`
 }
 
 // Events returns the selected events.
@@ -49,6 +63,9 @@ func (c *Client) Events(ctx context.Context, request EventsRequest) (EventsResul
 	}
 	if request.Others {
 		query.Set("others", "true")
+	}
+	if request.Pair {
+		query.Set("pair", "true")
 	}
 	return get[EventsResult](ctx, c, "events?"+query.Encode())
 }
@@ -68,6 +85,9 @@ func ParseEventsRequest(query url.Values) (EventsRequest, error) {
 	}
 	if s := query.Get("others"); s != "" && err == nil {
 		r.Others, err = strconv.ParseBool(s)
+	}
+	if s := query.Get("pair"); s != "" && err == nil {
+		r.Pair, err = strconv.ParseBool(s)
 	}
 	if err != nil {
 		return r, fmt.Errorf("%w: %w", ErrInvalid, err)

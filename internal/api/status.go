@@ -373,6 +373,8 @@ type RealStatus struct {
 	// Reason is the last result, such as "connection refused".
 	Reason string `json:"reason,omitempty"`
 	Detail string `json:"detail,omitempty"` // more about the last result
+	// Problem is the entry of the status's problems that says that the server is down, if there is one.
+	Problem string `json:"problem,omitempty"`
 	// Warning is set if the last check could not be made, or passed but needs attention. Reason gives the cause.
 	Warning bool `json:"warning,omitempty"`
 	// Checks are the checks that determine the health.

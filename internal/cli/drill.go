@@ -273,10 +273,9 @@ func (c *drillCommand) awaitProbe(ctx context.Context, status api.Status, unatte
 	if c.runDir != defaultRunDir {
 		runDir = " --run-dir " + c.runDir
 	}
-	fmt.Fprintf(c.stderr, "\nA probe measures what clients notice. Run it on a client or, failing that, on\n"+
-		"the other node:\n\n"+
-		"    haldir drill probe %s --key %s%s\n\n",
-		address, key, runDir)
+	fmt.Fprint(c.stderr, "\nA probe measures what clients notice. Run it on a client or, failing that, on\n"+
+		"the other node:\n\n")
+	fmt.Fprintf(render.Raw(c.stderr), "    haldir drill probe %s --key %s%s\n\n", address, key, runDir)
 
 	if unattended {
 		var cancel context.CancelFunc

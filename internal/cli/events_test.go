@@ -159,3 +159,36 @@ func TestFollowRequestsNewerEvents(t *testing.T) {
 		t.Errorf("exit status %d, want it to end quietly", status)
 	}
 }
+
+// pairBackend always returns the same events.
+type pairBackend struct {
+	fixedBackend
+	result api.EventsResult
+}
+
+func (p pairBackend) Events(context.Context, api.EventsRequest) (api.EventsResult, error) {
+	return p.result, nil
+}
+
+func TestEventsOfThePairAreMergedAndMissingNodesNamed(t *testing.T) {
+	at := time.Date(2030, 1, 2, 12, 0, 0, 0, time.Local)
+	move := &journal.Move{Routers: []string{"web"}, From: "lvs1", To: "lvs2", Kind: journal.MoveFailure, Cause: "why"}
+	takeover := journal.Event{At: at, Kind: journal.KindTakeover, Subject: "web", Move: move, Gained: true}
+	dir := serveBackend(t, pairBackend{result: api.EventsResult{
+		Node:   "lvs1",
+		Events: []journal.Event{{At: at.Add(time.Second), Kind: journal.KindStart}},
+		Others: []api.OtherEvents{
+			{Node: "lvs2", Events: []journal.Event{takeover}},
+			{Node: "lvs3", Problem: api.PartnerSilent},
+		},
+	}})
+	for flag, want := range map[string]string{
+		"--moves=false": "2030-01-02 12:00:00.000  lvs2  takeover web\n2030-01-02 12:00:01.000  lvs1  start\n",
+		"--moves":       "2030-01-02 12:00:00.000  lvs1 -> lvs2  failure  web: why\n",
+	} {
+		got, stdout, stderr := haldir("events", "--run-dir", dir, "--pair", flag)
+		if got != exitProblem || stdout != want || !strings.Contains(stderr, "lvs3") {
+			t.Errorf("%s: exit status %d, %q, %q; want %d, %q", flag, got, stdout, stderr, exitProblem, want)
+		}
+	}
+}

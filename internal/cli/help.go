@@ -28,7 +28,7 @@ func printHelp(cmd *cobra.Command, _ []string) {
 	w := cmd.OutOrStdout()
 	width := cmp.Or(terminalWidth(w), helpWidth)
 	about := render.Paragraphs(cmp.Or(cmd.Long, cmd.Short), min(width, helpWidth))
-	opening, details, _ := strings.Cut(render.Fit(about, width), "\n\n")
+	opening, details, _ := strings.Cut(render.FitWords(about, width), "\n\n")
 
 	sections := []string{opening}
 	if cmd.HasExample() {
@@ -37,7 +37,7 @@ func printHelp(cmd *cobra.Command, _ []string) {
 	if details != "" {
 		sections = append(sections, details)
 	}
-	sections = append(sections, render.Fit(usageWithoutExamples(cmd), width))
+	sections = append(sections, render.FitWords(usageWithoutExamples(cmd), width))
 	_, _ = io.WriteString(w, strings.Join(sections, "\n\n"))
 }
 

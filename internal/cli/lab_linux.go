@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/haldir-lb/haldir/internal/lab/guest"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // labTimeout limits how long a lab may run in a QEMU VM.
@@ -61,7 +62,7 @@ func showVMProgress(step string) { fmt.Fprintln(os.Stderr, "VM:", step) }
 func (l *guestLab) run(ctx context.Context) error {
 	results, err := l.runGuest(ctx)
 	if errors.Is(err, guest.ErrUnprepared) {
-		err = fmt.Errorf("%w\nTo run the lab: %s", err, guestRemedy(os.Args...))
+		err = fmt.Errorf("%w\nThe lab needs a VM%s", err, phrase.Remedy(guestRemedy(os.Args...)))
 	}
 	switch {
 	case errors.Is(err, context.Canceled):

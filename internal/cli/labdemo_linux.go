@@ -19,6 +19,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/lab"
 	"github.com/haldir-lb/haldir/internal/lab/guest"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 // guestRate is the number of requests per second in a guest, where each one takes long to emulate.
@@ -182,8 +183,8 @@ func (c *labDemoCommand) labDemo(ctx context.Context, parts []lab.Spec) (reports
 	more, err := inGuest.show()
 	if errors.Is(err, guest.ErrUnprepared) && len(parts) > 0 {
 		withoutDetails, _, _ := strings.Cut(err.Error(), "\n")
-		fmt.Fprintf(c.screen, "Not shown: load balancing (%s).\nTo see it, run: %s\n",
-			withoutDetails, guestRemedy(os.Args[0], "lab", "demo", "--forward", lab.ForwardDR))
+		fmt.Fprintf(c.screen, "Not shown: load balancing (%s)%s\n",
+			withoutDetails, phrase.Remedy(guestRemedy(os.Args[0], "lab", "demo", "--forward", lab.ForwardDR)))
 		return reports, nil
 	}
 	return append(reports, more...), err

@@ -60,8 +60,8 @@ Exit status:
   1  there's a problem, or haldir isn't running
 
 With --check, it exits like a Nagios or Icinga plugin: 0 if healthy, 1 for a warning, 2 if
-clients aren't being served, and 3 if haldir doesn't answer or this node is cut off. See
-docs/reference/status.md for all the verdicts.`,
+clients aren't being served or there are two masters, and 3 if haldir doesn't answer or this
+node is cut off. See docs/reference/status.md for all the verdicts.`,
 		Example: `  haldir status
   haldir status web                # one virtual router or service in detail
   haldir status --real 192.0.2.11  # one real server's health checks`,
@@ -235,11 +235,10 @@ const (
 // pluginStatus returns the exit status of a monitoring plugin for the status of a node.
 func pluginStatus(status api.Status) int {
 	state := status.Pair.State
-	outage := !status.Pair.Served && state != api.PairWithdrawn
 	switch {
 	case state == api.PairCutOff:
 		return pluginUnknown
-	case outage:
+	case status.Pair.Critical():
 		return pluginCritical
 	case state == api.PairOK && hasNoProblems(status):
 		return pluginOK
@@ -255,7 +254,7 @@ func (c *statusCommand) monitor(ctx context.Context) error {
 	if err != nil {
 		text = fmt.Sprintf("Unknown: %v", err)
 	} else {
-		text = render.Verdict(status)
+		text = render.Verdict(status, terminalWidth(c.stdout))
 		code = pluginStatus(status)
 	}
 	text = strings.TrimRight(text, "\n") + "\n"

@@ -58,7 +58,7 @@ func TestStatusForMonitoring(t *testing.T) {
 		{pair("ok", served), ok, "the verdict\n"},
 		{troubled, warning, "Warning: lvs1 serves. But see the problem below.\nProblem: something\n"},
 		{pair("unknown", served), warning, "the verdict\n"},
-		{pair("two masters", served), warning, "the verdict\n"},
+		{pair("two masters", served), critical, "the verdict\n"},
 		{pair("not served", notServed), critical, "the verdict\n"},
 		{pair("cut off", notServed), unknown, "the verdict\n"},
 	}

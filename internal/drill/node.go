@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/drill/history"
 	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
@@ -32,20 +33,14 @@ func (n *Node) status(ctx context.Context) (api.Status, error) {
 	return n.Client.Status(bounded)
 }
 
-// The journal entries that a drill writes before its result is known.
-const (
-	noteBegan        = "began"
-	noteTakenBack    = "taken back"
-	noteNotTakenBack = "not taken back"
-)
-
 // note adds an entry to the journal of this node. If the director process is not running, note waits for it. Errors do
 // not matter to the drill.
-func (n *Node) note(fault, what, detail string) {
+func (n *Node) note(f Fault, r Record, what, detail string) {
+	note := api.DrillNote{Fault: f.Name, What: what, Detail: detail, Reason: r.Reason, Moves: f.Moves}
 	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
 	defer cancel()
 	for {
-		err := n.Client.NoteDrill(ctx, api.DrillNote{Fault: fault, What: what, Detail: detail})
+		err := n.Client.NoteDrill(ctx, note)
 		if !api.Missing(err) {
 			return
 		}
@@ -62,7 +57,7 @@ func (n *Node) recordUndone(f Fault, r Record) (Moment, error) {
 	m := momentOf(Undone, err)
 	if f.undo != nil && err == nil {
 		_ = history.TakenBack(n.StateDir, r.Report, m.At) // does not matter to the drill
-		n.note(f.Name, noteTakenBack, "")
+		n.note(f, r, journal.DrillTakenBack, "")
 	}
 	return m, err
 }
@@ -70,7 +65,7 @@ func (n *Node) recordUndone(f Fault, r Record) (Moment, error) {
 // recordRefused leaves a fault to the operator. It removes the record, so that nothing retries later, and notes the
 // reason in the journal.
 func (n *Node) recordRefused(f Fault, refusal error) (Moment, error) {
-	n.note(f.Name, noteNotTakenBack, refusal.Error())
+	n.note(f, Record{}, journal.DrillNotTakenBack, refusal.Error())
 	err := errors.Join(refusal, statefile.Remove(history.RecordPath(n.RunDir)))
 	return momentOf(Undone, err), err
 }

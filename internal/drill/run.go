@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/drill/history"
 	"github.com/haldir-lb/haldir/internal/drill/probe"
 	"github.com/haldir-lb/haldir/internal/drill/report"
@@ -115,7 +116,7 @@ func (d *Drill) Run(ctx context.Context) (report.Report, error) {
 		r.Result = report.NotMeasured
 		r.Reason = fmt.Sprintf("The report could not be saved: %v.", err)
 	}
-	d.note(d.Fault.Name, string(r.Result), r.Reason)
+	d.note(d.Fault, run.record, string(r.Result), r.Reason)
 	return r, nil
 }
 
@@ -151,8 +152,10 @@ func (d *Drill) begin(ctx context.Context, run *runState, lock *os.File) error {
 	var g *supervisor.Detached
 	err := statefile.Save(history.RecordPath(d.RunDir), run.record)
 	if err == nil {
-		d.note(d.Fault.Name, noteBegan, d.description())
-		g, err = d.Guard(lock)
+		d.note(d.Fault, run.record, journal.DrillBegan, d.description())
+		if g, err = d.Guard(lock); err != nil {
+			d.note(d.Fault, run.record, string(report.NotMeasured), err.Error())
+		}
 	}
 	if err != nil {
 		removeErr := statefile.Remove(history.RecordPath(d.RunDir))

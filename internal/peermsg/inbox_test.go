@@ -280,6 +280,8 @@ func TestMessagesDifferByEachField(t *testing.T) {
 			v.Set(reflect.New(v.Type().Elem()))
 		case reflect.String:
 			v.SetString("x")
+		case reflect.Struct:
+			v.Field(0).SetString("x")
 		case reflect.Bool:
 			v.SetBool(true)
 		case reflect.Int, reflect.Int64:

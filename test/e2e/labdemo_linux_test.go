@@ -61,7 +61,7 @@ func TestDemonstrationWithoutRightsSaysWhyItNeedsAGuest(t *testing.T) {
 	})
 	testenv.Must(t, err)
 	wanted := []string{
-		"an emulated VM (QEMU), because", "unshare: operation not permitted", "\nTo run the lab: /proc/self/exe lab demo ",
+		"an emulated VM (QEMU), because", "unshare: operation not permitted", "(remedy: /proc/self/exe lab demo ",
 	}
 	for _, want := range wanted {
 		if !strings.Contains(string(out), want) {

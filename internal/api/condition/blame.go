@@ -5,7 +5,6 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
@@ -58,64 +57,22 @@ func blame(s api.Status, routers [][]Node) {
 		return
 	}
 
-	var rows, likely []suspect
-	worst := Healthy
+	blamed := make(map[string]bool, len(pair.CauseRouters)) // by block, whose two families look the same
+	for _, name := range pair.CauseRouters {
+		blamed[config.Block(name)] = true
+	}
 	for i, nodes := range routers {
 		for j, n := range nodes {
-			if n.Node != pair.CauseNode {
+			if n.Node != pair.CauseNode || !blamed[config.Block(s.Routers[i].Name)] {
 				continue
 			}
-			row := suspect{&nodes[j], config.Block(s.Routers[i].Name)}
-			rows = append(rows, row)
-			fit := fits(pair, n, nodes)
-			if fit {
-				likely = append(likely, row)
+			p := faultOf(pair.Cause)
+			if stillServes(pair, n) {
+				p.level = min(p.level, Degraded)
 			}
-			if fit || pair.State != api.PairNotServed { // a broken backup doesn't explain another router's outage
-				worst = max(worst, n.Level)
-			}
+			nodes[j].add(p)
 		}
 	}
-	if len(likely) > 0 {
-		rows = likely
-	}
-	if failing := slicesx.Filter(rows, func(row suspect) bool { return clientsFail(s, row) }); len(failing) > 0 {
-		rows = failing
-	}
-
-	ambiguous := slices.ContainsFunc(rows, func(row suspect) bool { return row.block != rows[0].block })
-	for _, row := range rows {
-		p := faultOf(pair.Cause)
-		if stillServes(pair, *row.Node) {
-			p.level = min(p.level, Degraded)
-		}
-		if p.level <= worst { // one of the node's rows already explains the verdict
-			continue
-		}
-		if ambiguous && pair.State != api.PairDiffers { // that state is about the whole node
-			p = somewhere(p)
-		}
-		row.add(p)
-	}
-}
-
-// suspect is a row of the blamed node.
-type suspect struct {
-	*Node
-	block string
-}
-
-// fits reports whether the verdict can be about a node's role in one virtual router, whose rows are nodes.
-func fits(pair api.PairStatus, n Node, nodes []Node) bool {
-	switch pair.State {
-	case api.PairNotServed:
-		return n.isMaster() || !slices.ContainsFunc(nodes, Node.isMaster)
-	case api.PairTwoMasters:
-		return n.isMaster() == (pair.Cause == api.CauseAddressConflict)
-	case api.PairNotRedundant:
-		return n.isMaster() == (pair.Cause == api.CauseNetwork)
-	}
-	return true
 }
 
 // stillServes reports whether the blamed node serves, or may be able to, despite the verdict.
@@ -127,14 +84,6 @@ func stillServes(pair api.PairStatus, n Node) bool {
 		return n.isMaster()
 	}
 	return false
-}
-
-// clientsFail reports whether the verdict is about traffic, and this node sees it fail at one of the row's services.
-func clientsFail(s api.Status, row suspect) bool {
-	fails := func(service api.ServiceStatus) bool {
-		return config.Block(service.Router) == row.block && service.Traffic.Fails()
-	}
-	return s.Pair.Cause == api.CauseTraffic && slices.ContainsFunc(s.Services, fails)
 }
 
 // markLeaderless marks the replicas of each virtual router that has no leader, and reports whether there was one. The

@@ -72,6 +72,7 @@ func TestEveryCauseMarksTheRowThatItBlames(t *testing.T) {
 		tested[test.cause] = true
 		s := pair("web")
 		s.Pair = api.PairStatus{State: test.state, Cause: test.cause, CauseNode: test.node}
+		s.Pair.CauseRouters = []string{"web"}
 		if got := looks(s); got != test.want {
 			t.Errorf("%s, %s: got %q, want %q", test.state, test.cause, got, test.want)
 		}
@@ -124,6 +125,7 @@ func TestARowShowsItsOwnHindrance(t *testing.T) {
 func TestOnlyTheAffectedRouterLooksWrong(t *testing.T) {
 	const healthy = "master, backup; "
 	traffic := api.PairStatus{State: api.PairNotServed, Cause: api.CauseTraffic, CauseNode: "lvs1"}
+	traffic.CauseRouters = []string{"db"}
 	tests := map[string]struct {
 		change func(s *api.Status, db []api.NodeRole)
 		want   string
@@ -141,10 +143,8 @@ func TestOnlyTheAffectedRouterLooksWrong(t *testing.T) {
 			s.Services = []api.ServiceStatus{{Name: "sql", Router: "db", Pool: api.PoolStatus{State: api.PoolBelow}}}
 			s.Directors = []api.DirectorStatus{{Node: "lvs2", SameConfig: true, Unserved: []string{"sql"}}}
 		}, healthy + "red master (can't serve), red backup (can't serve)"},
-		"failing clients": {func(s *api.Status, _ []api.NodeRole) {
-			s.Pair = traffic
-			s.Services = []api.ServiceStatus{{Router: "db", Traffic: &api.TrafficStatus{Failed: 3}}}
-		}, healthy + "red master (can't serve), backup"},
+		"failing clients": {func(s *api.Status, _ []api.NodeRole) { s.Pair = traffic },
+			healthy + "red master (can't serve), backup"},
 		"only its master": {func(s *api.Status, db []api.NodeRole) {
 			s.Pair = traffic
 			s.Pair.CauseNode = "lvs2"
@@ -152,6 +152,7 @@ func TestOnlyTheAffectedRouterLooksWrong(t *testing.T) {
 		}, healthy + "backup, red master (can't serve)"},
 		"next to another fault": {func(s *api.Status, db []api.NodeRole) {
 			s.Pair = traffic
+			s.Pair.CauseRouters = []string{"web"}
 			db[0].State, db[0].Hindrance, db[1].State = "init", "link down", "master"
 		}, "red master (can't serve), backup; red ineligible, master"},
 		"a backup that can't test the VIP": {func(s *api.Status, _ []api.NodeRole) {
@@ -159,8 +160,6 @@ func TestOnlyTheAffectedRouterLooksWrong(t *testing.T) {
 			s.Routers[1].State = "backup"
 			s.Routers[1].Nodes = []api.NodeRole{{Node: "lvs1", State: "backup"}}
 		}, healthy + "backup"},
-		"unknown which": {func(s *api.Status, _ []api.NodeRole) { s.Pair = traffic },
-			"amber master (degraded), backup; amber master (degraded), backup"},
 	}
 	for name, test := range tests {
 		s := pair("web", "db")

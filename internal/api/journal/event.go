@@ -5,7 +5,6 @@ package journal
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
@@ -24,6 +24,7 @@ const (
 	KindStop       Kind = "stop"        // the node was stopped
 	KindTransition Kind = "transition"  // a virtual router changed its state
 	KindTakeover   Kind = "takeover"    // a failure moved a virtual router to or from this node
+	KindMove       Kind = "move"        // a virtual router moved to or from this node without a known failure
 	KindAnycast    Kind = "anycast"     // this node offered or withdrew the VIPs of an [[anycast]] block
 	KindLinger     Kind = "linger"      // connections began or ceased to finish on the old master, or were reset after that
 	KindHealth     Kind = "health"      // a real server changed its health
@@ -39,15 +40,21 @@ const (
 	KindPair       Kind = "pair"        // the pair verdict changed
 	KindFirewall   Kind = "firewall"    // the firewall of this host began or ceased to drop adverts
 	KindNotify     Kind = "notify"      // a hook ran
-	KindDrill      Kind = "drill"       // a drill ran on this node
+	KindDrill      Kind = "drill"       // a drill ran on this node, or began on another one
 )
 
 // Kinds lists all kinds.
 var Kinds = []Kind{
-	KindStart, KindStop, KindTransition, KindTakeover, KindAnycast, KindLinger, KindHealth, KindReload,
+	KindStart, KindStop, KindTransition, KindTakeover, KindMove, KindAnycast, KindLinger, KindHealth, KindReload,
 	KindProcess, KindSplitBrain, KindAddress, KindRouting, KindDrift, KindIPVS, KindPool, KindOperator, KindPair,
 	KindFirewall, KindNotify, KindDrill,
 }
+
+// Values of Event.To for KindLinger.
+const (
+	LingerBegan = "began"
+	LingerEnded = "ended"
+)
 
 // Event is one thing that happened.
 type Event struct {
@@ -67,23 +74,49 @@ type Event struct {
 	Detail string `json:"detail,omitempty"` // more about it
 	// By is the user who ran the operator's command.
 	By string `json:"by,omitempty"`
+	// Move holds the facts of a takeover or a move, unless a release before 0.13.0 recorded it.
+	// Gained is set if this node is the new master.
+	Move   *Move `json:"move,omitempty"`
+	Gained bool  `json:"gained,omitempty"`
+	// LastedMS is how long the previous verdict lasted, in milliseconds. It is set only for the kind pair.
+	LastedMS int64 `json:"lasted_ms,omitempty"`
 }
 
 // maxText bounds each text of an event, in octets.
 const maxText = 1000
 
-// cleaned returns e with texts that are safe to store and print.
-func (e Event) cleaned() Event {
-	for _, text := range []*string{&e.Subject, &e.From, &e.To, &e.Role, &e.Reason, &e.Detail, &e.By} {
-		*text = safetext.Line(*text, maxText)
+// Cleaned returns e with texts that are safe to store and print.
+func (e Event) Cleaned() Event {
+	clean := func(text string) string { return safetext.Line(text, maxText) }
+	texts := []*string{(*string)(&e.Kind), &e.Subject, &e.From, &e.To, &e.Role, &e.Reason, &e.Detail, &e.By}
+	if e.Move != nil {
+		m := *e.Move
+		e.Move = &m
+		m.Routers = slicesx.Map(m.Routers, clean)
+		r := &m.Request
+		texts = append(texts, &m.From, &m.To, (*string)(&m.Kind), &m.Cause, &r.Command, &r.Node, &r.By, &r.Reason)
+	}
+	for _, text := range texts {
+		*text = clean(*text)
 	}
 	return e
 }
 
 // String formats the event as one line, without the time.
 func (e Event) String() string {
-	if e.Kind == KindPair && e.Reason != "" {
-		return "verdict: " + e.Reason + phrase.IfSet(" %s", e.Detail) // the sentence begins with the state
+	topic, text := e.Words()
+	if e.Subject == "" && (e.isVerdict() || cmp.Or(e.Role, e.To) != "") {
+		return topic + ": " + text
+	}
+	return topic + phrase.IfSet(" %s", text)
+}
+
+func (e Event) isVerdict() bool { return e.Kind == KindPair && e.Reason != "" }
+
+// Words returns the two parts of String: the event's kind as people see it, and everything else.
+func (e Event) Words() (topic, text string) {
+	if e.isVerdict() {
+		return "verdict", e.Reason + phrase.IfSet(" %s", e.Detail) // the sentence begins with the state
 	}
 	tracker := config.TrackerOf(e.Subject)
 	if e.Kind == KindHealth && tracker != "" {
@@ -95,24 +128,16 @@ func (e Event) String() string {
 		e.From = ""
 	}
 
-	var b strings.Builder
-	b.WriteString(string(e.Kind))
-	if e.Subject != "" {
-		fmt.Fprintf(&b, " %s", e.Subject)
+	change := e.To
+	if e.From != "" && e.To != "" {
+		change = e.From + " to " + e.To
 	}
-	switch {
-	case e.From != "" && e.To != "":
-		fmt.Fprintf(&b, ": %s to %s", e.From, e.To)
-	case e.To != "":
-		fmt.Fprintf(&b, ": %s", e.To)
-	}
-	why := []string{e.Reason, e.Detail}
-	why = slices.DeleteFunc(why, func(s string) bool { return s == "" })
-	if len(why) > 0 {
-		fmt.Fprintf(&b, " (%s)", strings.Join(why, ", "))
-	}
-	if e.By != "" {
-		fmt.Fprintf(&b, ", by %s", e.By)
-	}
-	return b.String()
+	text = joinSet(": ", e.Subject, change)
+	text = joinSet(" ", text, phrase.IfSet("(%s)", joinSet(", ", e.Reason, e.Detail)))
+	return string(e.Kind), joinSet(", ", text, phrase.IfSet("by %s", e.By))
+}
+
+// joinSet joins the parts that aren't empty.
+func joinSet(separator string, parts ...string) string {
+	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), separator)
 }

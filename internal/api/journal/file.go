@@ -59,7 +59,7 @@ func read(path string, failed func(error) error) ([]Event, error) {
 			if outOfOrder {
 				continue
 			}
-			events = append(events, e.cleaned())
+			events = append(events, e.Cleaned())
 			if len(events) >= 2*maxEvents { // drop old events in batches, to limit both memory and copying
 				newest := events[len(events)-maxEvents:]
 				events = append(events[:0], newest...)

@@ -58,7 +58,7 @@ func (j *Journal) Start() { go j.run() }
 
 // Add records an event and assigns its ID. It never waits for the disk.
 func (j *Journal) Add(e Event) {
-	e = e.cleaned()
+	e = e.Cleaned()
 	j.mu.Lock()
 	// An ID is the time in microseconds, so that IDs increase across restarts. It is raised if necessary to be unique.
 	microseconds := uint64(e.At.UnixMicro())

@@ -38,8 +38,6 @@ const (
 // Values of Event.To. Stored events have them, so they can't change.
 const (
 	nodeStarted    = "started"
-	began          = "began"
-	lingerEnded    = "ended"
 	cloudTaken     = "taken"
 	splitBrainOver = "over"
 	firewallOpen   = "accepts adverts"
@@ -57,7 +55,7 @@ func Entries(events []journal.Event) (entries []*Entry) {
 	current := new(Entry)
 	for i := 0; i < len(rows); i++ {
 		row := rows[i]
-		if origin := lingers[row.Subject]; origin != nil && row.is(journal.KindLinger, lingerEnded) {
+		if origin := lingers[row.Subject]; origin != nil && row.is(journal.KindLinger, journal.LingerEnded) {
 			origin.Rows = append(origin.Rows, row)
 			continue
 		}
@@ -70,7 +68,7 @@ func Entries(events []journal.Event) (entries []*Entry) {
 		current.Rows = append(current.Rows, added...)
 		i += len(added) - 1
 		for _, r := range added {
-			if r.is(journal.KindLinger, began) {
+			if r.is(journal.KindLinger, journal.LingerBegan) {
 				lingers[r.Subject] = current
 			}
 		}
@@ -104,7 +102,7 @@ func (r *Row) isDrillResult() bool {
 // classOf treats a kind that it doesn't know as a failure, so that the event isn't folded away.
 func classOf(r *Row) class {
 	switch {
-	case r.Takeover != nil:
+	case r.Failed:
 		return failure
 	case r.is(journal.KindHealth, string(api.HealthUp)) && r.From == string(api.HealthUnknown): // a first result
 		return effect
@@ -113,13 +111,14 @@ func classOf(r *Row) class {
 		return recovery
 	case r.is(journal.KindStart, nodeStarted):
 		return command
-	case r.is(journal.KindLinger, began, lingerEnded), r.is(journal.KindAddress, cloudTaken):
+	case r.is(journal.KindLinger, journal.LingerBegan, journal.LingerEnded), r.is(journal.KindAddress, cloudTaken):
 		return effect
 	}
 	switch r.Kind {
 	case journal.KindOperator, journal.KindReload, journal.KindDrill, journal.KindStop:
 		return command
-	case journal.KindTransition, journal.KindAnycast, journal.KindPair, journal.KindIPVS, journal.KindStart:
+	case journal.KindTransition, journal.KindMove, journal.KindAnycast, journal.KindPair, journal.KindIPVS,
+		journal.KindStart:
 		return effect
 	case journal.KindNotify:
 		if r.Reason == "" { // it succeeded
@@ -132,12 +131,12 @@ func classOf(r *Row) class {
 // drillLength returns how many rows belong to a drill that begins with the first one. It's 0 if the drill has no
 // result, so that one that was killed doesn't swallow everything after it.
 func drillLength(rows []*Row) int {
-	if !rows[0].is(journal.KindDrill, began) {
+	if !rows[0].is(journal.KindDrill, journal.DrillBegan) {
 		return 0
 	}
 	for i, r := range rows[1:] {
 		switch {
-		case r.is(journal.KindDrill, began):
+		case r.is(journal.KindDrill, journal.DrillBegan):
 			return 0
 		case r.isDrillResult():
 			return i + 2
@@ -168,7 +167,7 @@ func (e *Entry) accepts(r *Row) bool {
 		return true
 	case class == command:
 		return e.cause == effect && e.firstEffectOf(r) == 0
-	case r.Takeover != nil: // a node that recovers can take over from one that's still broken
+	case r.Failed: // a node that recovers can take over from one that's still broken
 		return e.cause != command
 	default:
 		return e.cause == effect || e.cause == class
@@ -225,9 +224,9 @@ func (e *Entry) Summary() []*Row {
 // causes returns the first few rows that the entry is about, and the role change that matters most.
 func (e *Entry) causes() []*Row {
 	const most = 3
-	causes := slicesx.Filter(e.Rows, func(r *Row) bool { return classOf(r) != effect && r.Takeover == nil })
+	causes := slicesx.Filter(e.Rows, func(r *Row) bool { return classOf(r) != effect && !r.Failed })
 	causes = causes[:min(len(causes), most)]
-	isTakeover := func(r *Row) bool { return r.Takeover != nil }
+	isTakeover := func(r *Row) bool { return r.Failed }
 	for _, matches := range []func(*Row) bool{isTakeover, (*Row).isMove, (*Row).isRoleChange} {
 		if r, found := slicesx.Find(e.Rows, matches); found {
 			return append(causes, r)

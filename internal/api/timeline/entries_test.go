@@ -19,7 +19,7 @@ func parse(lines string) (events []journal.Event) {
 		second, _ := strconv.Atoi(f[0])
 		e := journal.Event{At: time.Unix(int64(second), 0), Kind: journal.Kind(f[1]), Subject: f[2], From: f[3], To: f[4]}
 		if e.Kind == journal.KindTakeover {
-			e.Reason = "gave up the master role to lvs2 after a failure: nginx is down"
+			e.Move = &journal.Move{Routers: []string{e.Subject}, To: "lvs2", Cause: "nginx is down"}
 		}
 		events = append(events, e)
 	}
@@ -85,7 +85,7 @@ func TestOneEntryPerIncidentOrCommand(t *testing.T) {
 			var rows []string
 			for _, r := range e.Summary() {
 				kind := r.Kind
-				if r.Takeover != nil {
+				if r.Failed {
 					kind = journal.KindTakeover
 				}
 				rows = append(rows, string(kind)+" "+r.To)

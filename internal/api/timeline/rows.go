@@ -1,5 +1,6 @@
 // Package timeline turns the journal's events into something a person can follow. Rows joins the events of each move,
-// for haldir events. Entries builds on that for the status page, and groups the rows by incident or command.
+// for haldir events. Entries builds on that for the status page, and groups the rows by incident or command. Moves
+// combines what several nodes have recorded about each move.
 package timeline
 
 import (
@@ -13,17 +14,19 @@ import (
 
 // Row is one event, or all events of one move of a virtual router.
 type Row struct {
-	journal.Event
-	ended    time.Time         // the time of its last transition
-	Takeover *journal.Takeover // nil unless a failure caused the move
-	events   []journal.Event   // the events that the row stands for
+	journal.Event // its Move and Gained also cover a transition, once a later event has explained it
+	// Failed is set if Move was a takeover after a failure, even if a drill caused that failure.
+	Failed      bool
+	ended       time.Time       // the time of its last transition
+	events      []journal.Event // the events that the row stands for
+	unexplained []string        // for a takeover or a move, its routers that have no row for their transition
 }
 
 // takeoverDelay is how long after its transition a takeover may be recorded. A new master first waits for the previous
 // one to report the cause.
 const takeoverDelay = 5 * time.Second
 
-// Rows joins the events of each move: the two transitions of a handover, and the takeover with its cause.
+// Rows joins the events of each move: the two transitions of a handover, and the event with its cause.
 func Rows(events []journal.Event) (rows []*Row) {
 	latest := map[string]*Row{} // the last transition of each virtual router
 	for _, e := range events {
@@ -34,8 +37,8 @@ func Rows(events []journal.Event) (rows []*Row) {
 			}
 			latest[e.Subject] = row
 		}
-		if takeover, ok := e.Takeover(); ok {
-			row.Takeover = &takeover
+		if e.Move != nil {
+			row.Failed = e.Kind == journal.KindTakeover
 			if row.explain(latest) {
 				continue
 			}
@@ -59,37 +62,41 @@ func (r *Row) finishHandover(e journal.Event) bool {
 	return true
 }
 
-// explain copies the takeover of this row to the transitions of its routers. It reports whether it found all of them.
+// explain copies the move of this row to the transitions of its routers. It reports whether it found all of them.
 func (r *Row) explain(latest map[string]*Row) bool {
-	found := 0
 	var last *Row
-	for _, name := range r.Takeover.Routers {
-		move := latest[name]
-		if move == nil || move.Takeover != nil || r.At.Sub(move.ended) > takeoverDelay {
+	for _, name := range r.Move.Routers {
+		t := latest[name]
+		recent := t != nil && t.Move == nil && r.At.Sub(t.ended) <= takeoverDelay
+		if !recent || !t.isMove() || vrrpstate.State(t.To).Holds() != r.Gained {
+			r.unexplained = append(r.unexplained, name)
 			continue
 		}
-		held := vrrpstate.State(move.From).Holds()
-		holds := vrrpstate.State(move.To).Holds()
-		if held != holds && holds == r.Takeover.Gained {
-			move.Takeover = r.Takeover
-			last = move
-			found++
-		}
+		t.Move, t.Gained, t.Failed = r.Move, r.Gained, r.Failed
+		last = t
 	}
-	if found < len(r.Takeover.Routers) {
+	if last == nil || len(r.unexplained) > 0 {
 		return false
 	}
 	last.events = append(last.events, r.Event)
 	return true
 }
 
-// EffectOf describes which node took over.
-func EffectOf(t journal.Takeover) string {
+// Effect describes which node took over in the row's Move.
+func (r *Row) Effect() string {
 	switch {
-	case t.Gained:
+	case r.Gained:
 		return "this node took over"
-	case t.Other == "":
+	case r.Move.To == "":
 		return "this node gave up the master role"
 	}
-	return t.Other + " took over"
+	return r.Move.To + " took over"
+}
+
+// Cause describes why the row's Move happened, and names the drill if it was part of one.
+func (r *Row) Cause() string {
+	if r.Move.Kind == journal.MoveDrill {
+		return r.Move.Request.String() + ": " + r.Move.Cause
+	}
+	return r.Move.Cause
 }

@@ -47,6 +47,7 @@ func Handler(node Node) http.Handler {
 		}
 		request.Wait = 0       // do not hold a slot while waiting
 		request.Others = false // do not query other nodes
+		request.Pair = false
 		return node.Events(r.Context(), request)
 	}
 	checks := func(r *http.Request) (api.ChecksReport, error) {

@@ -3,13 +3,14 @@ package web
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/condition"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/api/timeline"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -20,8 +21,28 @@ type view struct {
 	Routers [][]row      `json:"routers"` // the nodes of each of Status.Routers
 	Anycast []row        `json:"anycast"` // one for each of Status.Anycast
 	Failure *api.Failure `json:"failure,omitempty"`
+	// Problems holds Status.Problems that the verdict doesn't repeat, and Status.Unknown.
+	Problems []problem `json:"problems"`
 	// History is left out if the page already has the newest event.
 	History *history `json:"history,omitempty"`
+}
+
+// problem is a problem with its remedy set apart.
+type problem struct {
+	Text   string `json:"text"`
+	Remedy string `json:"remedy,omitempty"`
+}
+
+func problemsOf(s api.Status) []problem {
+	texts := slicesx.Filter(s.Problems, func(text string) bool { return !slices.Contains(s.Pair.Lines, text) })
+	for _, unknown := range s.Unknown {
+		texts = append(texts, "unknown: "+unknown)
+	}
+	problems := make([]problem, len(texts))
+	for i, text := range texts {
+		problems[i].Text, problems[i].Remedy = phrase.CutRemedy(text)
+	}
+	return problems
 }
 
 // row is a node's condition.
@@ -51,6 +72,7 @@ const (
 // readView builds the view for a page whose newest event has the ID after.
 func readView(ctx context.Context, node Node, s api.Status, after uint64) (view, error) {
 	v := view{Status: s, Anycast: slicesx.Map(condition.OfAnycast(s), rowOf), Failure: condition.PastFailure(s)}
+	v.Problems = problemsOf(s)
 	for _, nodes := range condition.OfRouters(s) {
 		v.Routers = append(v.Routers, slicesx.Map(nodes, func(n condition.Node) row {
 			r := rowOf(n.Condition)
@@ -99,15 +121,14 @@ func historyOf(events []journal.Event) *history {
 
 // eventOf returns a row as a single event. A move that a failure caused becomes a takeover with that cause.
 func eventOf(r *timeline.Row) journal.Event {
-	t := r.Takeover
-	if t == nil {
+	if !r.Failed {
 		return r.Event
 	}
 	return journal.Event{
 		At:      r.At,
 		Kind:    journal.KindTakeover,
-		Subject: strings.Join(t.Routers, ", "),
-		To:      timeline.EffectOf(*t),
-		Reason:  t.Cause,
+		Subject: safetext.List(r.Move.Routers),
+		To:      r.Effect(),
+		Reason:  r.Cause(),
 	}
 }

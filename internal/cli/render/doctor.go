@@ -43,7 +43,7 @@ func Doctor(e Examination, p Paint) string {
 		fmt.Fprintf(&b, "\n%s  %s: %s\n", mark, p.head(f.ID), f.Title)
 		detail("evidence", f.Evidence)
 		detail("consequence", f.Consequence)
-		detail("remedy", f.Remedy)
+		detail("remedy", p.pasteable(f.Remedy))
 	}
 	if len(e.Findings) > 0 {
 		b.WriteByte('\n')

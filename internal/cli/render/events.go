@@ -3,12 +3,15 @@ package render
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/api/timeline"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 // EventTable formats events for a terminal, with a heading for each day. The zero value is an empty table.
@@ -16,37 +19,107 @@ type EventTable struct {
 	day string // the last heading
 }
 
-// topicWidth is the width of the second column. It is fixed, so that rows can be added later.
+// topicWidth is the width of the column with the event's kind. It is fixed, so that rows can be added later.
 const topicWidth = len("-> maintenance")
 
-// Add returns the rows for further events, which must be sorted by time.
-func (t *EventTable) Add(events []journal.Event, width int, p Paint) string {
-	var b strings.Builder
-	for _, row := range timeline.Rows(events) {
-		at := row.At.Local()
-		if day := at.Format("Monday, 2006-01-02 (MST)"); day != t.day {
-			t.day = day
-			b.WriteString(p.head(day) + "\n")
+// Add returns the rows for further events. It merges those of several nodes, and then names the node in each row.
+func (t *EventTable) Add(nodes []api.OtherEvents, width int, p Paint) string {
+	type nodeRow struct {
+		*timeline.Row
+		node string
+	}
+	var rows []nodeRow
+	nodeWidth := 0
+	for _, n := range nodes {
+		nodeWidth = max(nodeWidth, widthOf(n.Node))
+		for _, row := range timeline.Rows(n.Events) {
+			rows = append(rows, nodeRow{row, n.Node})
 		}
-		topic, text := eventCells(row)
-		padding := strings.Repeat(" ", max(0, topicWidth-widthOf(topic)))
-		words := strings.Join(strings.Fields(text), " ") // two spaces would begin a column
-		line := fmt.Sprintf("%s  %s  %s", p.faint(at.Format("15:04:05.000")), paintTopic(row, topic, p)+padding, words)
-		b.WriteString(wrap(line, width, hangingIndent(line, width)) + "\n")
+	}
+	slices.SortStableFunc(rows, func(a, b nodeRow) int { return a.At.Compare(b.At) })
+
+	var b strings.Builder
+	for _, row := range rows {
+		topic, text := eventCells(row.Row)
+		cells := paintTopic(row.Row, topic, p) + padding(topic, topicWidth)
+		if len(nodes) > 1 {
+			cells = row.node + padding(row.node, nodeWidth) + "  " + cells
+		}
+		t.write(&b, row.At, cells, text, width, p)
 	}
 	return b.String()
 }
 
-// eventCells returns the second and the third column. The topic of a transition is the new role.
+// AddMoves returns a row for each move.
+func (t *EventTable) AddMoves(moves []timeline.Move, width int, p Paint) string {
+	routeWidth, kindWidth := 0, 0
+	for _, m := range moves {
+		routeWidth = max(routeWidth, widthOf(routeOf(m)))
+		kindWidth = max(kindWidth, len(m.Kind))
+	}
+	var b strings.Builder
+	for _, m := range moves {
+		route, kind := routeOf(m), string(m.Kind)
+		painted := kind
+		if m.Kind == journal.MoveFailure {
+			painted = p.bad(kind)
+		}
+		cells := p.head(route) + padding(route, routeWidth) + "  " + painted + padding(kind, kindWidth)
+		t.write(&b, m.At, cells, whyMoved(m), width, p)
+	}
+	return b.String()
+}
+
+// write adds a row, after a heading if it's the first of its day. Only the text wraps.
+func (t *EventTable) write(b *strings.Builder, at time.Time, cells, text string, width int, p Paint) {
+	at = at.Local()
+	if day := at.Format("Monday, 2006-01-02 (MST)"); day != t.day {
+		t.day = day
+		b.WriteString(p.head(day) + "\n")
+	}
+	text, remedy := phrase.CutRemedy(text)
+	words := strings.Join(strings.Fields(text), " ") // two spaces would begin a column
+	line := fmt.Sprintf("%s  %s  %s", p.faint(at.Format("15:04:05.000")), cells, words)
+	b.WriteString(wrapWords(line, width, hangingIndent(line, width)) + unglued(remedyLine(remedy, 2, width)) + "\n")
+}
+
+// padding returns the spaces that fill a column after a text.
+func padding(text string, width int) string { return strings.Repeat(" ", max(0, width-widthOf(text))) }
+
+// Move formats a move as one line, without the time.
+func Move(m timeline.Move) string { return fmt.Sprintf("%s  %s  %s", routeOf(m), m.Kind, whyMoved(m)) }
+
+// routeOf returns the old and the new master of a move.
+func routeOf(m timeline.Move) string {
+	missing := "?"
+	if m.Kind == journal.MoveStart {
+		missing = "none"
+	}
+	return cmp.Or(m.From, missing) + " -> " + cmp.Or(m.To, missing)
+}
+
+// whyMoved returns the virtual routers of a move, and the command or else the cause that explains it.
+func whyMoved(m timeline.Move) string {
+	text := safetext.List(m.Routers) + ": "
+	if m.Request.Command == "" {
+		return text + m.Cause
+	}
+	text += "haldir " + m.Request.String() + phrase.IfSet(", by %s", m.Request.By)
+	if m.Kind == journal.MoveFailure {
+		text += "; " + m.Cause
+	}
+	return text
+}
+
+// eventCells returns the columns that follow the time. The topic of a transition is the new role.
 func eventCells(r *timeline.Row) (topic, text string) {
-	topic, text, _ = strings.Cut(r.String(), " ")
-	topic = strings.TrimSuffix(topic, ":")
+	topic, text = r.Words()
 	if r.Kind == journal.KindTransition {
 		topic = "-> " + cmp.Or(r.Role, r.To)
 		text = r.Subject + ": " + r.Reason + phrase.InParentheses(r.Detail)
 	}
-	if r.Takeover != nil {
-		text = fmt.Sprintf("%s: %s, so %s", r.Subject, r.Takeover.Cause, timeline.EffectOf(*r.Takeover))
+	if r.Failed {
+		text = fmt.Sprintf("%s: %s, so %s", r.Subject, r.Cause(), r.Effect())
 	}
 	return topic, text
 }
@@ -54,7 +127,7 @@ func eventCells(r *timeline.Row) (topic, text string) {
 // paintTopic returns the topic in a color that makes moves and failures easy to find.
 func paintTopic(r *timeline.Row, topic string, p Paint) string {
 	switch {
-	case r.Takeover != nil:
+	case r.Failed:
 		return p.bad(topic)
 	case r.Kind == journal.KindTransition:
 		return p.head(topic)

@@ -5,22 +5,26 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 )
 
 // eventTime returns a time shortly after noon.
 func eventTime(seconds int) time.Time { return time.Date(2030, 1, 2, 12, 0, seconds, 0, time.Local) }
 
+func own(events []journal.Event) []api.OtherEvents { return []api.OtherEvents{{Events: events}} }
+
 func TestMoveIsOneRowWithItsCauseFirst(t *testing.T) {
 	change := func(second int, from, to, reason string) journal.Event {
 		at := eventTime(second)
 		return journal.Event{At: at, Kind: journal.KindTransition, Subject: "web", From: from, To: to, Reason: reason}
 	}
-	failure := func(second int, routers, move string) journal.Event {
-		reason := move + " after a failure: nginx is down"
-		return journal.Event{At: eventTime(second), Kind: journal.KindTakeover, Subject: routers, Reason: reason}
+	failure := func(second int, routers, to string) journal.Event {
+		e := journal.Event{At: eventTime(second), Kind: journal.KindTakeover, Subject: routers, Gained: to == "web1"}
+		e.Move = &journal.Move{Routers: strings.Split(routers, ","), To: to, Cause: "nginx is down"}
+		return e
 	}
-	const lost = "gave up the master role to web2"
+	const lost, gained = "web2", "web1"
 	leaves := change(0, "master", "leaving", "maintenance")
 	yields := change(0, "master", "backup", "higher priority heard")
 	tests := map[string]struct {
@@ -29,10 +33,10 @@ func TestMoveIsOneRowWithItsCauseFirst(t *testing.T) {
 	}{
 		"preempted": {[]journal.Event{yields, failure(1, "web", lost)}, `
 12:00:00.000  -> backup       web: nginx is down, so web2 took over`},
-		"taken over": {[]journal.Event{change(0, "backup", "master", "resigned"), failure(3, "web", "took over")}, `
+		"taken over": {[]journal.Event{change(0, "backup", "master", "resigned"), failure(3, "web", gained)}, `
 12:00:00.000  -> master       web: nginx is down, so this node took over`},
 		"no successor": {
-			[]journal.Event{leaves, change(9, "leaving", "backup", ""), failure(9, "web", "gave up the master role")}, `
+			[]journal.Event{leaves, change(9, "leaving", "backup", ""), failure(9, "web", "")}, `
 12:00:00.000  -> backup       web: nginx is down, so this node gave up the master role`},
 		"planned": {[]journal.Event{leaves, change(1, "leaving", "backup", "successor heard")}, `
 12:00:00.000  -> backup       web: maintenance (successor heard after 1s)`},
@@ -42,7 +46,7 @@ func TestMoveIsOneRowWithItsCauseFirst(t *testing.T) {
 		"an earlier move": {[]journal.Event{yields, failure(30, "web", lost)}, `
 12:00:00.000  -> backup       web: higher priority heard
 12:00:30.000  takeover        web: nginx is down, so web2 took over`},
-		"the opposite move": {[]journal.Event{yields, failure(1, "web", "took over")}, `
+		"the opposite move": {[]journal.Event{yields, failure(1, "web", gained)}, `
 12:00:00.000  -> backup       web: higher priority heard
 12:00:01.000  takeover        web: nginx is down, so this node took over`},
 		"a missing transition": {[]journal.Event{yields, failure(1, "db,web", lost)}, `
@@ -50,7 +54,7 @@ func TestMoveIsOneRowWithItsCauseFirst(t *testing.T) {
 12:00:01.000  takeover        db,web: nginx is down, so web2 took over`},
 	}
 	for name, test := range tests {
-		_, got, _ := strings.Cut(new(EventTable).Add(test.events, 120, noColour), ")") // after the heading
+		_, got, _ := strings.Cut(new(EventTable).Add(own(test.events), 120, noColour), ")") // after the heading
 		if got != test.want+"\n" {
 			t.Errorf("%s: got%swant%s", name, got, test.want)
 		}
@@ -73,7 +77,7 @@ Thursday, 2030-01-03 (ZONE)
 `, "ZONE", eventTime(0).Format("MST"))
 	for _, p := range []Paint{noColour, inColour} {
 		var table EventTable
-		got := table.Add(events[:1], 60, p) + table.Add(events[1:], 60, p)
+		got := table.Add(own(events[:1]), 60, p) + table.Add(own(events[1:]), 60, p)
 		if uncoloured(got) != want {
 			t.Errorf("got\n%swant\n%s", got, want)
 		}

@@ -76,7 +76,7 @@ func Status(s api.Status, p Paint) string {
 }
 
 // Verdict shows only the verdict on the pair and the problems, without colors.
-func Verdict(s api.Status) string { return verdictText(s, noColour) }
+func Verdict(s api.Status, width int) string { return verdictText(s, Paint{Width: width}) }
 
 // verdictText shows the verdict on the pair, then the problems.
 func verdictText(s api.Status, p Paint) string {
@@ -96,12 +96,14 @@ func verdictText(s api.Status, p Paint) string {
 			line = p.warning(line)
 		case s.Pair.Well():
 			line = p.good(line)
-		case i == 0 && s.Pair.Served: // --check also reports only a warning
+		case i == 0 && !s.Pair.Critical():
 			line = p.warning(line)
 		case i == 0:
 			line = p.bad(line)
 		}
-		if i == 0 {
+		if i == 0 && p.Width > 0 {
+			line += remedyLine(s.Pair.Remedy, 2, p.Width)
+		} else if i == 0 {
 			line += phrase.IfSet(" Remedy: %s", s.Pair.Remedy)
 		}
 		fmt.Fprintln(b, line)

@@ -23,7 +23,7 @@ func Overview(s api.Status, p Paint) string {
 	// Evidence that clients are served needs no attention, so it moves to the end. A text about missing evidence stays
 	// below the verdict.
 	evidence := ""
-	if strings.HasPrefix(s.Pair.Evidence, "Evidence: ") {
+	if s.Pair.Proven {
 		evidence = p.faint(s.Pair.Evidence) + "\n"
 		s.Pair.Evidence = ""
 	}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // healthyPair returns the status of the master of a healthy pair.
@@ -61,6 +63,7 @@ func TestOverviewLayouts(t *testing.T) {
 	tests := map[string]func(*api.Status){
 		"well": func(s *api.Status) {
 			s.Pair.Evidence = "Evidence: a client of web at 192.0.2.100:80 got an answer 2s ago."
+			s.Pair.Proven = true
 		},
 		"drained": func(s *api.Status) {
 			r := &s.Services[0].Real[0]
@@ -104,7 +107,8 @@ func TestOverviewLayouts(t *testing.T) {
 				r.Reason = string(healthcheck.ReasonVIP)
 				r.Detail = r.Address.Addr().String() +
 					" does not accept packets for 192.0.2.100 (remedy: run haldir realserver apply there)"
-				s.Problems = append(s.Problems, s.Services[0].DownProblem(*r))
+				r.Problem = s.Services[0].DownProblem(*r)
+				s.Problems = append(s.Problems, r.Problem)
 			}
 			s.Problems = FoldProblems(*s)
 		},
@@ -186,13 +190,18 @@ func TestOverviewLayouts(t *testing.T) {
 }
 
 // checkWordsStayWhole checks that a terminal never has to break a line itself, which it would do in the middle of a
-// word. The exception is a single word or command that's too long for the terminal.
+// word. The exception is a single word, or a remedy's clause, that's too long for the terminal.
 func checkWordsStayWhole(t *testing.T, text string) {
 	t.Helper()
+	var remedies []string
+	for line := range strings.Lines(text) {
+		_, remedy := phrase.CutRemedy(line)
+		remedies = append(remedies, slicesx.Map(clauses(remedy), strings.TrimSpace)...)
+	}
 	for width := 20; width <= 120; width++ {
 		fitted := Fit(text, width)
 		for line := range strings.SplitSeq(fitted, "\n") {
-			if widthOf(line) > width && len(pieces(line)) > 1 {
+			if widthOf(line) > width && len(wordsOf(line)) > 1 && !slices.Contains(remedies, strings.TrimSpace(line)) {
 				t.Errorf("%q is wider than %d columns", line, width)
 			}
 		}

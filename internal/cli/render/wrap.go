@@ -2,7 +2,6 @@ package render
 
 import (
 	"io"
-	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -32,26 +31,61 @@ func Raw(w io.Writer) io.Writer {
 	return w
 }
 
-// Fit wraps each line between words, and gives a remedy a line of its own. The last column of a table wraps within that
-// column. A command is never broken, so that it can be pasted: if it is too long, its line is wider than the terminal.
-func Fit(text string, width int) string {
+// Fit wraps each line, and gives a remedy that phrase.Remedy has marked a line of its own. The last column of a table
+// wraps within that column.
+func Fit(text string, width int) string { return fit(text, width, wrap) }
+
+// FitWords is like Fit, but fills each line with as many words as fit. It's for text without commands to paste.
+func FitWords(text string, width int) string { return fit(text, width, wrapWords) }
+
+// wrapper breaks one line, and indents the continuations.
+type wrapper func(line string, width, indent int) string
+
+func fit(text string, width int, wrap wrapper) string {
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
-		line, remedy := cutRemedy(line)
-		lines[i] = fitLine(line, width)
-		if remedy != "" {
-			indent := indentOf(line) + 2
-			label := strings.Repeat(" ", indent) + "Remedy: "
-			wrapped := wrap(label+remedy, width, len(label))
-			lines[i] += "\n" + wrapped
-		}
+		line, remedy := phrase.CutRemedy(line)
+		lines[i] = fitLine(line, width, wrap) + remedyLine(remedy, indentOf(line)+2, width)
 	}
-	return strings.Join(lines, "\n")
+	return unglued(strings.Join(lines, "\n"))
+}
+
+// remedyLine returns a line break and a remedy with its label, or nothing if there's no remedy. The result has glue.
+func remedyLine(remedy string, indent, width int) string {
+	if remedy == "" {
+		return ""
+	}
+	label := strings.Repeat(" ", indent) + "Remedy: "
+	return "\n" + wrap(label+pasteable(remedy), width, len(label))
+}
+
+// glue stands for a space at which a line must not break. It's a private use character, and Fit replaces it.
+const glue = "\ue000"
+
+func unglued(text string) string { return strings.ReplaceAll(text, glue, " ") }
+
+// pasteable marks a remedy so that it only breaks between its clauses. None of its commands can then be broken, at the
+// price of a line that's wider than the terminal if a clause is too long.
+func pasteable(remedy string) string {
+	var b strings.Builder
+	for _, clause := range clauses(remedy) {
+		words := strings.TrimLeft(clause, " ")
+		b.WriteString(clause[:indentOf(clause)] + strings.ReplaceAll(words, " ", glue))
+	}
+	return b.String()
+}
+
+// pasteable marks a remedy that has a column of its own, if the text is going to be wrapped.
+func (p Paint) pasteable(remedy string) string {
+	if p.Width == 0 {
+		return remedy
+	}
+	return pasteable(remedy)
 }
 
 // fitLine wraps one line. If a table's last column has too little room, the whole cell moves to the next line, because
 // its first word would be stranded at the right edge.
-func fitLine(line string, width int) string {
+func fitLine(line string, width int, wrap wrapper) string {
 	indent := hangingIndent(line, width)
 	gap := strings.LastIndex(line, "  ")
 	if widthOf(line) <= width || gap < indentOf(line) {
@@ -81,18 +115,10 @@ func Paragraphs(text string, width int) string {
 	}
 	for i, line := range lines {
 		if isRunningText(line) {
-			lines[i] = wrap(line, width, 0)
+			lines[i] = wrapWords(line, width, 0)
 		}
 	}
 	return strings.Join(lines, "\n")
-}
-
-// cutRemedy removes the remedy from a line. A verdict ends with "Remedy: …", and other messages contain "(remedy: …)".
-func cutRemedy(line string) (rest, remedy string) {
-	if before, after, found := strings.Cut(line, " Remedy: "); found {
-		return before, after
-	}
-	return phrase.CutRemedy(line)
 }
 
 // narrowestColumn is the minimum width for wrapping within the last column of a table.
@@ -120,14 +146,34 @@ func hangingIndent(line string, width int) int {
 	}
 }
 
-// wrap breaks one line at spaces, and indents the continuations.
+func wrapWords(line string, width, indent int) string { return fill(wordsOf(line), width, indent) }
+
+// wrap is a wrapper that keeps each clause together if it fits on a line, so that a command in the middle of a sentence
+// stays whole too.
 func wrap(line string, width, indent int) string {
 	if widthOf(line) <= width {
 		return line
 	}
+	var pieces []string
+	for i, clause := range clauses(line) {
+		room := width - indent + indentOf(clause)
+		if i == 0 {
+			room = width
+		}
+		if widthOf(clause) <= room {
+			pieces = append(pieces, clause)
+		} else {
+			pieces = append(pieces, wordsOf(clause)...)
+		}
+	}
+	return fill(pieces, width, indent)
+}
+
+// fill puts as many pieces on each line as fit. Each piece includes the spaces before it.
+func fill(pieces []string, width, indent int) string {
 	var b strings.Builder
 	column := 0
-	for _, piece := range pieces(line) {
+	for _, piece := range pieces {
 		word := strings.TrimLeft(piece, " ")
 		overflows := column+widthOf(piece) > width
 		canBreak := column > 0 && word != ""
@@ -149,75 +195,43 @@ func wrap(line string, width, indent int) string {
 var (
 	wordPattern = lazyregexp.New(` *[^ ]+| +`)
 	colours     = lazyregexp.New("\x1b\\[[0-9;]*m")
-	// programName matches the first word of the commands that haldir prints.
-	programName = lazyregexp.New("^[(`]?(haldir|chmod|chown|echo|ethtool|firewall-cmd|ip|ip6?tables[a-z-]*|ipvsadm|" +
-		"journalctl|modprobe|networkctl|nft|nmcli|ss|sysctl|systemctl|timedatectl|ufw)$")
-	// proseWords lists the words with which a sentence continues after a command, or after the name of a program.
-	proseWords = strings.Fields(
-		"a again an and applies as at can cannot does finds for has here if in is lists may must " +
-			"now of on or runs says shows so stops tests that the then there to unless was when which will with would")
 )
 
-// pieces splits a line into the parts that stay together: words and commands, each with the spaces before it.
-func pieces(line string) (all []string) {
-	words := wordPattern().FindAllString(line, -1)
-	for len(words) > 0 {
-		n := max(1, commandLength(words))
-		all = append(all, strings.Join(words[:n], ""))
-		words = words[n:]
+// wordsOf splits a text into its words, each with the spaces before it. A flag stays with the word that it follows.
+func wordsOf(text string) (words []string) {
+	for _, word := range wordPattern().FindAllString(text, -1) {
+		if last := len(words) - 1; last >= 0 && strings.HasPrefix(word, " --") {
+			words[last] += word
+		} else {
+			words = append(words, word)
+		}
 	}
-	return all
+	return words
 }
 
-// commandLength returns how many of the first words are a command. It ends at punctuation, a column or prose.
-func commandLength(words []string) int {
-	word := func(i int) string { return strings.TrimSpace(uncoloured(words[i])) }
-	isProgram := func(i int) bool { return programName().MatchString(word(i)) }
-	if !isProgram(0) {
-		return 0
+// clauses splits a line between columns, before a parenthesis, and after a word that ends with punctuation. A shell
+// command has no such place, except in quotes or a comment, which stay together, and after a semicolon, where a line
+// break does no harm. Each clause includes the spaces before it.
+func clauses(line string) (all []string) {
+	begins, quoted := true, false
+	words := wordPattern().FindAllString(line, -1)
+	for i, word := range words {
+		plain := strings.TrimSpace(uncoloured(word))
+		if plain == "#" && !quoted && i > 0 {
+			all[len(all)-1] += strings.Join(words[i:], "")
+			break
+		}
+		apart := strings.HasPrefix(word, "  ") || strings.HasPrefix(plain, "(")
+		if begins || (apart && !quoted) {
+			all = append(all, "")
+		}
+		all[len(all)-1] += word
+		if strings.Count(plain, "'")%2 == 1 {
+			quoted = !quoted && plain[0] == '\'' // in the middle of a word, it's an apostrophe
+		}
+		begins = !quoted && strings.TrimRight(plain, ",;:.") != plain
 	}
-	isUFW := word(0) == "ufw" // the rules of ufw read like prose
-	quoted := false
-	for i := 1; i < len(words); i++ {
-		w := word(i)
-		if w == "#" && !quoted { // a shell would run the rest of a broken comment
-			return len(words)
-		}
-
-		isMaintenanceOn := w == "on" && word(i-1) == "maintenance"
-		isArgument := isUFW || isMaintenanceOn
-		if !quoted {
-			beginsColumn := strings.HasPrefix(words[i], "  ")
-			endsCommand := w == "" || beginsColumn || w[0] == '('
-			isProse := !isArgument && slices.Contains(proseWords, w)
-			if endsCommand || isProse {
-				return i
-			}
-		}
-
-		hasUnpairedQuote := strings.Count(w, "'")%2 == 1
-		switch {
-		case hasUnpairedQuote && quoted:
-			quoted = false
-		case hasUnpairedQuote && w[0] == '\'':
-			quoted = true
-		}
-		if quoted {
-			continue
-		}
-
-		last := w[len(w)-1:]
-		endsInPunctuation := strings.ContainsAny(last, ",;.:)`")
-		if !endsInPunctuation {
-			continue
-		}
-		hasNext := i+1 < len(words)
-		chained := last == ";" && hasNext && isProgram(i+1)
-		if !chained {
-			return i + 1
-		}
-	}
-	return len(words)
+	return all
 }
 
 func uncoloured(text string) string {

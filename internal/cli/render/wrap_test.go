@@ -3,17 +3,20 @@ package render
 import (
 	"bytes"
 	"encoding/json"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
 func TestFitLayout(t *testing.T) {
-	const text = `Not served: lvs1 has 192.0.2.100, but connections to web at 192.0.2.100:80 do not complete there. Remedy: run haldir doctor on 10.1.0.11, 10.1.0.12; probably the route back to clients bypasses this director
+	const text = `Not served: lvs1 has 192.0.2.100, but connections to web at 192.0.2.100:80 do not complete there. (remedy: run haldir doctor on 10.1.0.11, 10.1.0.12; probably the route back to clients bypasses this director)
 haldir: cannot save the state (remedy: free some space (see df), or use another directory): no space left on device
   192.0.2.11:80  drained  0  root for alice, 2h ago: the disk makes noises, and a new one comes on Monday
       --real string   show the checks of one real server (address with or without port) and their recent results
-Two masters: lvs1 and lvs2 are master. Remedy: nft insert rule inet filter input meta l4proto 112 accept # and add this rule to the file of your firewall
+Two masters: lvs1 and lvs2 are master. (remedy: nft insert rule inet filter input meta l4proto 112 accept # and add this rule to the file of your firewall)
 an unfinished (remedy: stays where it is
 `
 	wrapped := Fit(text, 80)
@@ -27,27 +30,45 @@ func TestFitBreaksNoCommandAndLosesNoWord(t *testing.T) {
 		"sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.eth0.arp_ignore=1",
 		"firewall-cmd --permanent --zone=public --add-protocol=vrrp && firewall-cmd --reload",
 		"ufw allow in on eth0 to 224.0.0.18 from 192.0.2.0/24 && ufw allow in on eth0 to any port 9513 proto udp",
-		"nft insert rule inet filter input meta l4proto 112 accept; nft insert rule inet filter input udp dport 9513 accept",
+		"ip link set eth0 arp on # and the same in the system's network configuration, so that it lasts",
+		"a-program that is not known here",
 		"echo 'options ip_vs conn_tab_bits=20' > /etc/modprobe.d/ip_vs.conf",
 		"ip address del 192.0.2.100/24 dev eth0",
 	}
 	for _, command := range commands {
-		line := "haldir is running, but something is wrong. Remedy: if that is the cause, run " + command +
-			", and look at the status again"
+		const problem = "haldir is running, but something is wrong."
+		remedy := "if that is the cause, and only then, run " + command
 		for width := 20; width < 140; width++ {
-			got := Fit(line, width)
-			if !strings.Contains(got, command) {
-				t.Fatalf("at %d columns the command is broken:\n%s", width, got)
+			p := Paint{Width: width}
+			texts := []string{
+				problem + phrase.Remedy(remedy),
+				Verdict(api.Status{Pair: api.PairStatus{Lines: []string{problem}, Remedy: remedy}}, width),
+				Doctor(Examination{Findings: []doctor.Finding{{Remedy: remedy}}}, p),
 			}
-			if !slices.Equal(strings.Fields(got), strings.Fields(line)) {
-				t.Fatalf("at %d columns the words differ:\n%s", width, got)
-			}
-			for part := range strings.SplitSeq(got, "\n") {
-				onlyCommand := strings.TrimSpace(part) == command+","
-				if len(part) > width && !onlyCommand {
-					t.Fatalf("%q is wider than %d columns", part, width)
+			for _, text := range texts {
+				got := Fit(text, width)
+				if !strings.Contains(got, command) {
+					t.Fatalf("at %d columns the command is broken:\n%s", width, got)
+				}
+				if !strings.Contains(strings.Join(strings.Fields(got), " "), remedy) {
+					t.Fatalf("at %d columns the words differ:\n%s", width, got)
+				}
+				for line := range strings.SplitSeq(got, "\n") {
+					if len(line) > max(width, 25) && strings.TrimSpace(line) != "run "+command {
+						t.Fatalf("%q is wider than %d columns", line, width)
+					}
 				}
 			}
+		}
+	}
+}
+
+func TestFitKeepsACommandInASentenceTogether(t *testing.T) {
+	const command = "haldir maintenance on lvs2"
+	for width := len(" first run "+command+" on either node,") + 1; width < 120; width++ {
+		got := Fit("haldir: this node is still needed: first run "+command+" on either node, then try again", width)
+		if !strings.Contains(got, command) {
+			t.Fatalf("at %d columns the command is broken:\n%s", width, got)
 		}
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -62,6 +63,8 @@ type Logger struct {
 	factors map[factorKey]factor
 	offers  map[string]loggedOffer // by the name of the [[anycast]] block
 	verdict loggedVerdict
+	// drills holds the drills of other nodes that have been recorded, by peermsg.Message.RunID.
+	drills map[string]peermsg.Drill
 
 	// due is the earliest time at which we stop waiting for a takeover's cause and log it anyway. It's zero if no
 	// takeover is waiting.
@@ -83,7 +86,7 @@ func New(log *slog.Logger) *Logger {
 func (logger *Logger) Next() time.Time { return logger.due }
 
 // Advance logs the recorded changes, with causes before their effects. It may hold back a takeover until the previous
-// master's message explains it (see Next). It returns a journal event for each move that was caused by a failure.
+// master's message explains it (see Next). It returns a journal event for each move and each other node's drill.
 func (logger *Logger) Advance(v nodeview.View) []journal.Event {
 	pools := logger.pools
 	logger.pools = nil
@@ -92,7 +95,7 @@ func (logger *Logger) Advance(v nodeview.View) []journal.Event {
 	transitions := logger.transitionLines(v)
 	offers := logger.offerLines(v)
 	logger.write(v, slices.Concat(checks, pools, trackers, transitions, offers))
-	return takeoverEvents(transitions)
+	return append(logger.drillEvents(v), moveEvents(v.Config.Node, transitions)...)
 }
 
 // sentence is the content of a log line, without the virtual routers or services that it's about. It's comparable, so
@@ -103,6 +106,7 @@ type sentence struct {
 	attrs         [4]attr
 	failure       string // if the line reports an unplanned move, the failure that caused it
 	missedAdverts bool   // see Moves.MissedAdverts
+	move          move   // zero unless the line reports that this node gained or lost the role
 }
 
 // attr is a log attribute. It's left out of the line if its value is empty.

@@ -146,7 +146,7 @@ func TestTakeoverWaitsForItsCause(t *testing.T) {
 				Reason: test.reason,
 				At:     start,
 			}
-			logger.Transition(won, desired.Role{}, start)
+			logger.Transition(won, desired.Role{}, Intent{}, start)
 			logger.wantNoLine()
 			logger.v.Now = logger.Next()
 			if test.report.State != "" {
@@ -172,12 +172,12 @@ func TestGivingWayBlamesTheFailureOfThisNode(t *testing.T) {
 		Reason: vrrp.ReasonHigherPriority,
 		Master: lvs1,
 	}
-	logger.Transition(yield, desired.Role{}, start)
+	logger.Transition(yield, desired.Role{}, Intent{}, start)
 	logger.wantLine("INFO", "handed over", "to=lvs1")
 	logger.Trackers(desired.TrackerStates{}, map[string]string{"edge": "eth1 has no carrier"})
 	logger.wantLine("WARN", "cannot serve", "eth1 has no carrier")
 	logger.Trackers(desired.TrackerStates{}, map[string]string{"edge": "eth1 has no carrier"})
-	logger.Transition(yield, desired.Role{}, start)
+	logger.Transition(yield, desired.Role{}, Intent{}, start)
 	logger.wantLine("WARN", "gave up", `to=lvs1 cause="eth1 has no carrier"`)
 }
 

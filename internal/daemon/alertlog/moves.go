@@ -3,6 +3,7 @@ package alertlog
 import (
 	"log/slog"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
@@ -54,44 +55,100 @@ func (logger *Logger) MovedSince(t time.Time) bool {
 	return false
 }
 
-// unplannedMove returns the warning for a move that was caused by a failure. otherNode is the "from" or "to" attribute.
-// It becomes the line's first attribute, which is where takeoverEvents looks for it.
-func unplannedMove(message string, otherNode attr, reason vrrp.Reason, cause string) sentence {
-	s := newSentence(slog.LevelWarn, message, otherNode, attr{"cause", cause})
-	s.failure = cause
-	s.missedAdverts = reason == vrrp.ReasonMasterDown || reason == vrrp.ReasonStalled
+// move is this node's side of a move. Unlike journal.Move, it's comparable.
+type move struct {
+	kind    journal.MoveKind
+	gained  bool
+	other   string // the other master; empty if none is known
+	cause   string
+	request journal.Request
+}
+
+// moveSentence returns the log line for a move. It's a warning if a failure caused the move.
+func moveSentence(m move, reason vrrp.Reason) sentence {
+	failed := m.kind == journal.MoveFailure
+	other := attr{"to", m.other}
+	if m.gained {
+		other.key = "from"
+	}
+	message := "handed over"
+	switch {
+	case m.gained && failed:
+		message = "took over"
+	case m.gained:
+		message = "became master"
+	case failed:
+		message = "gave up the master role"
+	case m.other == "":
+		message = "resigned; no successor was heard"
+	}
+	s := newSentence(slog.LevelInfo, message, other, attr{"cause", m.cause})
+	s.move = m
+	if failed {
+		s.level = slog.LevelWarn
+		s.failure = m.cause
+		s.missedAdverts = reason == vrrp.ReasonMasterDown || reason == vrrp.ReasonStalled
+	}
 	return s
 }
 
-// takeoverEvents returns a journal event for each unplanned move in the given log lines. Virtual routers that moved in
-// the same way share an event.
-func takeoverEvents(lines []line) (events []journal.Event) {
+// kindOf returns the kind of a move whose cause is known.
+func kindOf(failed bool) journal.MoveKind {
+	if failed {
+		return journal.MoveFailure
+	}
+	return journal.MovePlanned
+}
+
+// facts returns the move as the journal and the hooks get it. here is this node's name.
+func (m move) facts(here string, routers ...string) journal.Move {
+	facts := journal.Move{Routers: routers, From: here, To: m.other, Kind: m.kind, Cause: m.cause, Request: m.request}
+	if m.gained {
+		facts.From, facts.To = m.other, here
+	}
+	return facts
+}
+
+// moveEvents returns a journal event for each move in the given log lines. Virtual routers that moved in the same way
+// share an event.
+func moveEvents(here string, lines []line) (events []journal.Event) {
 	for _, l := range join(lines) {
-		if l.failure == "" {
+		m := l.move
+		if m.kind == "" {
 			continue
 		}
-		otherNode := l.attrs[0]
-		move := l.message + phrase.IfSet(" "+otherNode.key+" %s", otherNode.value)
-		events = append(events, journal.Event{
-			Kind:    journal.KindTakeover,
-			Subject: list(l.routers),
-			Reason:  move + " after a failure: " + l.failure,
-		})
+		what := l.message + phrase.IfSet(" to %s", m.other)
+		if m.gained {
+			what = l.message + phrase.IfSet(" from %s", m.other)
+		}
+		e := journal.Event{
+			Kind:    journal.KindMove,
+			Subject: list(slices.Clone(l.routers)),
+			Reason:  what + ": " + m.cause,
+			Detail:  m.request.String(),
+			By:      m.request.By,
+			Move:    new(m.facts(here, l.routers...)),
+			Gained:  m.gained,
+		}
+		if l.failure != "" {
+			e.Kind = journal.KindTakeover
+			e.Reason = what + " after a failure: " + m.cause
+		}
+		events = append(events, e)
 	}
 	return events
 }
 
-// Failures returns the failure behind each takeover that hasn't been logged yet, by virtual router, for the hooks to
-// report. The text is empty if no failure is known. Unlike the log, it doesn't wait for the previous master's message,
-// so it may miss a failure.
-func (logger *Logger) Failures(v nodeview.View) map[string]string {
+// Takeovers returns why this node has become master of each virtual router whose takeover hasn't been logged yet, for
+// the hooks to report. Unlike the log, it doesn't wait for the previous master's message, so the kind may be unknown.
+func (logger *Logger) Takeovers(v nodeview.View) map[string]journal.Move {
 	pv := peerView{View: v}
-	failures := make(map[string]string)
+	moves := make(map[string]journal.Move)
 	for _, t := range logger.transitions {
-		if t.From == vrrp.Backup && t.To == vrrp.Master {
+		if !t.From.Holds() && t.To == vrrp.Master && !t.Reason.Resumes() {
 			s, _ := pv.explainTakeover(t)
-			failures[t.Router] = s.failure
+			moves[t.Router] = pv.attribute(s, t).move.facts(v.Config.Node, t.Router)
 		}
 	}
-	return failures
+	return moves
 }

@@ -22,7 +22,7 @@ func TestOnlyFailuresCountAsUnplannedMoves(t *testing.T) {
 	for name, test := range tests {
 		logger := newTestLogger(t)
 		test.Router = "edge"
-		logger.Transition(test.Transition, desired.Role{}, start)
+		logger.Transition(test.Transition, desired.Role{}, Intent{}, start)
 		logger.Advance(logger.v)
 		if got := logger.Moves()["edge"].Count; got != test.want {
 			t.Errorf("%s: %d moves, want %d", name, got, test.want)

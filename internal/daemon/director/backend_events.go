@@ -18,6 +18,8 @@ const (
 	othersTimeout = 3 * time.Second
 	// othersInterval is how often a request checks whether the other nodes' events have arrived.
 	othersInterval = 50 * time.Millisecond
+	// noteTimeout is how long a drill waits for its note to reach the disk.
+	noteTimeout = time.Second
 )
 
 // Events implements api.Backend. It returns events from the journal, waiting up to request.Wait if there aren't any
@@ -32,25 +34,37 @@ func (b backend) Events(ctx context.Context, request api.EventsRequest) (api.Eve
 	}
 	wait := time.After(request.Wait)
 	var others []api.OtherEvents
-	if request.Others {
+	if request.Pair {
+		var err error
+		if others, err = d.pairSync.EventsOfPartners(ctx, request.Since); err != nil {
+			return api.EventsResult{}, err
+		}
+	} else if request.Others {
 		others = b.eventsOfOthers(ctx, request.Since)
 	}
+	node := d.reloader.State().Config.Node
 	for {
 		events, changed := d.journal.After(request.After, request.Since)
 		if events == nil {
 			events = []journal.Event{} // never null in JSON
 		}
 		if len(events) > 0 || request.Wait == 0 {
-			return api.EventsResult{Events: events, Others: others}, nil
+			return api.EventsResult{Node: node, Events: events, Others: others}, nil
 		}
 		select {
 		case <-changed:
 		case <-wait:
-			return api.EventsResult{Events: events}, nil
+			return api.EventsResult{Node: node, Events: events, Others: others}, nil
 		case <-ctx.Done():
 			return api.EventsResult{}, ctx.Err()
 		}
 	}
+}
+
+// ownEvents returns all events that this node has in memory, for another node.
+func (b backend) ownEvents(ctx context.Context) ([]journal.Event, error) {
+	result, err := b.Events(ctx, api.EventsRequest{})
+	return result.Events, err
 }
 
 // eventsOfOthers asks the other nodes for their events since the given time, and returns what arrives within
@@ -82,17 +96,22 @@ func (b backend) eventsOfOthers(ctx context.Context, since time.Time) (all []api
 	}
 }
 
-// NoteDrill implements api.Backend. It adds an event about a drill to the journal.
+// NoteDrill implements api.Backend. It adds an event about a drill to the journal, and announces the drill to the other
+// nodes. It waits for the disk, because the drill may be about to kill this process.
 func (b backend) NoteDrill(ctx context.Context, note api.DrillNote) (api.DrillNote, error) {
 	if note.Fault == "" || note.What == "" {
 		return note, api.Invalid("a drill note needs fault and what")
 	}
-	b.d.record(journal.Event{
-		Kind:    journal.KindDrill,
-		Subject: note.Fault,
-		To:      note.What,
-		Detail:  note.Detail,
-		By:      api.CallerOf(ctx).String(),
+	d := b.d
+	by := api.CallerOf(ctx).String()
+	d.record(journal.Event{Kind: journal.KindDrill, Subject: note.Fault, To: note.What, Detail: note.Detail, By: by})
+	err := d.do(ctx, func() {
+		now := time.Now()
+		d.drill = drillAfter(note, by, now)
+		d.peerTable.Tick(now) // sends a message in this turn
 	})
-	return note, nil
+	ctx, cancel := context.WithTimeout(ctx, noteTimeout)
+	defer cancel()
+	_ = d.journal.Wait(ctx) // the status reports a stuck disk
+	return note, err
 }

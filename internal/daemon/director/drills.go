@@ -6,9 +6,12 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/drill/history"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/statefile"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
@@ -68,4 +71,33 @@ func (d *drills) addTo(ctx context.Context, s *api.Status) {
 			f.Fault, f.At.Local().Format(time.DateTime))
 		s.Problems = append(s.Problems, problem)
 	}
+}
+
+// runningDrill is the drill that's running on this node. It's zero if there's none.
+type runningDrill struct {
+	peermsg.Drill
+	by    string
+	until time.Time // see journal.DrillTimeout
+}
+
+// drillAfter returns the drill that's running after a note. A result or any other note ends it.
+func drillAfter(note api.DrillNote, by string, now time.Time) runningDrill {
+	if note.What != journal.DrillBegan && note.What != journal.DrillTakenBack {
+		return runningDrill{}
+	}
+	drill := peermsg.Drill{
+		Fault:  safetext.Line(note.Fault, peermsg.MaxDrillReason),
+		Reason: safetext.Line(note.Reason, peermsg.MaxDrillReason),
+		Moves:  note.Moves,
+		Undone: note.What == journal.DrillTakenBack,
+	}
+	return runningDrill{Drill: drill, by: by, until: now.Add(journal.DrillTimeout)}
+}
+
+// at returns the drill, unless it has timed out.
+func (r runningDrill) at(now time.Time) runningDrill {
+	if now.Before(r.until) {
+		return r
+	}
+	return runningDrill{}
 }

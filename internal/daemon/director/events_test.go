@@ -54,7 +54,8 @@ func TestEventsAreRecorded(t *testing.T) {
 			"start lvs1: started (haldir )",
 			"transition edge: backup (start)",
 			"health "+configtest.Web1+": unknown to up",
-			"transition edge: backup to master (master silent)")
+			"transition edge: backup to master (master silent)",
+			"move edge (became master: no other master was heard)")
 
 		v := healthcheck.Verdict{
 			ID:     configtest.Web1,

@@ -40,7 +40,7 @@ func TestBothNodesNameTheFirewallThatDropsAdverts(t *testing.T) {
 		events, _ := p.nodes["lvs2"].events(0)
 		events = withPrefix(events, "firewall")
 		want := []string{
-			"firewall lvs2: drops VRRP adverts (IP protocol 112, remedy: " + remedy + ")",
+			"firewall lvs2: drops VRRP adverts (IP protocol 112 (remedy: " + remedy + "))",
 			"firewall lvs2: accepts adverts",
 		}
 		if !slices.Equal(events, want) {

@@ -63,7 +63,7 @@ func deliveryEvent(s notify.Subject, r notify.Report) journal.Event {
 func (d *Director) syncHooks(v nodeview.View, derived bool) {
 	notifier := d.hooks.notifier
 	in := notify.Inputs{LinkUp: d.links.up, Health: d.health.verdicts, Begun: notifier.Begun}
-	in.Failures = func() map[string]string { return d.alertLog.Failures(v) }
+	in.Takeovers = func() map[string]journal.Move { return d.alertLog.Takeovers(v) }
 	if derived {
 		in.Probes = d.health.probes
 	}

@@ -67,8 +67,8 @@ func declaredCauses(t *testing.T) (all []api.Cause) {
 var (
 	// checkStatuses has the exit statuses of haldir status --check.
 	checkStatuses = map[api.PairState]int{
-		api.PairOK: 0, api.PairDiffers: 1, api.PairNotRedundant: 1, api.PairTwoMasters: 1,
-		api.PairNotServed: 2, api.PairCutOff: 3,
+		api.PairOK: 0, api.PairDiffers: 1, api.PairNotRedundant: 1,
+		api.PairTwoMasters: 2, api.PairNotServed: 2, api.PairCutOff: 3,
 	}
 	// ages differ between the outputs, which are made at different moments.
 	ages = regexp.MustCompile(`[\d.]+ (ms|s|min)\b`)

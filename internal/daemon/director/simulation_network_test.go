@@ -134,6 +134,12 @@ func (c simulatedClient) Members(ctx context.Context, r api.MembersRequest) (api
 	return call(ctx, c, "members", r, api.Partner.Members)
 }
 
+func (c simulatedClient) History(ctx context.Context) (api.History, error) {
+	const noRequest = 0
+	history := func(p api.Partner, ctx context.Context, _ int) (api.History, error) { return p.History(ctx) }
+	return call(ctx, c, "history", noRequest, history)
+}
+
 // dial returns the link of the other director, if both live and have the same key.
 func (c simulatedClient) dial(ctx context.Context) (to *simulatedLink, err error) {
 	l := c.from

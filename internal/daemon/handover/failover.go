@@ -82,6 +82,8 @@ func (p *Procedures) carryOut(
 		result.Refused = plan.refused
 		return result, nil
 	}
+	event.By = cmp.Or(event.By, result.By.String())
+	defer p.announce(command{journal.Request{Command: event.Subject, By: event.By}, len(plan.take) > 0})()
 	var given, taken []api.Handover
 	if len(plan.give) > 0 {
 		given, err = p.give(ctx, plan)
@@ -102,7 +104,6 @@ func (p *Procedures) carryOut(
 		event.To = "not " + event.To
 	}
 	event.Kind = journal.KindOperator
-	event.By = cmp.Or(event.By, result.By.String())
 	p.env.Record(event)
 	p.env.Log.Info(event.Subject, "by", event.By, "done", result.Done)
 	return result, err

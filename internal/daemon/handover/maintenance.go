@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
@@ -157,6 +158,8 @@ func (p *Procedures) maintenanceOn(
 	}
 	defer release()
 	next := &api.Maintenance{Since: s.Now, By: api.CallerOf(ctx), Reason: request.Reason}
+	asked := journal.Request{Command: "maintenance", By: next.By.String(), Reason: next.Reason}
+	defer p.announce(command{Request: asked})()
 	if request.For > 0 {
 		next.Until = next.Since.Add(request.For.Duration())
 	}

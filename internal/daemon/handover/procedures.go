@@ -27,9 +27,11 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
@@ -111,6 +113,8 @@ type Procedures struct {
 	turn  syncx.Turn // the lock that lets only one operation run at a time
 	// pending holds the "maintenance on" requests that are still waiting to start.
 	pending pendingRequests
+	// current is the command that's moving VIPs, or nil. Only the holder of the turn changes it.
+	current atomic.Pointer[command]
 }
 
 // New returns the Procedures for a node. The maintenance file is kept in the state directory, which must survive a
@@ -126,6 +130,27 @@ func (p *Procedures) TakeTurn(ctx context.Context) (release func(), err error) {
 		return nil, fmt.Errorf("waiting for another operation: %w", err)
 	}
 	return p.turn.Release, nil
+}
+
+// command is an operator's request to move VIPs.
+type command struct {
+	journal.Request
+	takes bool // it makes this node master of something
+}
+
+// announce makes Request return c until done is called. The caller must hold the turn.
+func (p *Procedures) announce(c command) (done func()) {
+	p.current.Store(&c)
+	return func() { p.current.Store(nil) }
+}
+
+// Request returns the running command that explains why a virtual router enters the state to, if there is one.
+func (p *Procedures) Request(to vrrp.State) journal.Request {
+	c := p.current.Load()
+	if c == nil || (to == vrrp.Master && !c.takes) {
+		return journal.Request{}
+	}
+	return c.Request
 }
 
 // Busy reports whether an operation such as a failover is running, so that TakeTurn would have to wait.

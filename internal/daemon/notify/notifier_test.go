@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/script"
 )
 
@@ -431,6 +432,7 @@ func TestWordsAndEnvironment(t *testing.T) {
 		Reason:   "master silent",
 		Detail:   "script down: -60",
 		At:       time.Date(2020, 1, 2, 3, 4, 5, 600, time.UTC),
+		Move:     journal.Move{Kind: journal.MovePlanned, From: "lvs2"},
 	}
 	h := Hook{Command: []string{"/any", "x"}, Words: true}
 	wantArguments := []string{"/any", "x", "GROUP", "g", "MASTER", "150"}
@@ -446,6 +448,7 @@ func TestWordsAndEnvironment(t *testing.T) {
 		"HALDIR_REASON=master silent", "HALDIR_DETAIL=script down: -60",
 		"HALDIR_NODE=lvs1", "HALDIR_TIME=2020-01-02T03:04:05.0000006Z",
 		"HALDIR_TEXT=lvs1: group g is master (master silent: script down: -60)",
+		"HALDIR_MOVE=planned", "HALDIR_OLD_MASTER=lvs2",
 	}
 	if got := e.environment(); !slices.Equal(got, want) {
 		t.Errorf("environment %q, want %q", got, want)
@@ -453,7 +456,8 @@ func TestWordsAndEnvironment(t *testing.T) {
 	body, err := json.Marshal(e.body())
 	wantBody := `{"version":1,"type":"group","name":"g","node":"lvs1","old_state":"backup","state":"master",` +
 		`"priority":150,"reason":"master silent","detail":"script down: -60",` +
-		`"time":"2020-01-02T03:04:05.0000006Z","text":"lvs1: group g is master (master silent: script down: -60)"}`
+		`"time":"2020-01-02T03:04:05.0000006Z","move":"planned","old_master":"lvs2",` +
+		`"text":"lvs1: group g is master (master silent: script down: -60)"}`
 	if err != nil || string(body) != wantBody {
 		t.Errorf("body %s, want %s", body, wantBody)
 	}

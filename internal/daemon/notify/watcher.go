@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
@@ -40,8 +41,8 @@ type Inputs struct {
 	Health map[string]healthcheck.Verdict // by health check ID
 	// Begun reports whether delivery of any event for a subject has ever been attempted. Pass Notifier.Begun.
 	Begun func(Subject) bool
-	// Failures returns the failure behind each recorded takeover, where it's known, by virtual router.
-	Failures func() map[string]string
+	// Takeovers returns why this node has become master in each recorded transition, by virtual router.
+	Takeovers func() map[string]journal.Move
 }
 
 // Work is the result of Watcher.Advance. The caller must pass its fields to the Notifier in order, so that the events
@@ -100,7 +101,7 @@ func (w *Watcher) Advance(v nodeview.View, in Inputs) (work Work) {
 func (w *Watcher) routerEvents(v nodeview.View, in Inputs, reloaded bool) (events []Event) {
 	roles := rolesView{View: v, linkUp: in.LinkUp, groups: make(map[string]State)}
 	if !v.Stopping && len(w.transitions) > 0 {
-		roles.failures = in.Failures()
+		roles.takeovers = in.Takeovers()
 		for _, t := range w.transitions {
 			events = append(events, roles.events(t.Router, t.Reason)...)
 		}
@@ -236,9 +237,9 @@ func (s Subject) Blocks(c *config.Config) []string {
 // only good for one call of Advance.
 type rolesView struct {
 	nodeview.View
-	linkUp   map[string]bool
-	failures map[string]string // see Inputs.Failures
-	groups   map[string]State  // caches stateOf, by sync group name
+	linkUp    map[string]bool
+	takeovers map[string]journal.Move // see Inputs.Takeovers
+	groups    map[string]State        // caches stateOf, by sync group name
 }
 
 // events returns an event with the current state of a virtual router's [[vrrp]] block, and another for its sync group
@@ -253,12 +254,12 @@ func (v *rolesView) events(router string, reason vrrp.Reason) (events []Event) {
 		Subject: Subject{Name: block},
 		Reason:  string(role.Reason),
 		Detail:  effective.Why,
-		Failure: v.failures[router],
 		At:      role.Since,
 	}
 	if state := groupState(v.rolesOf(block)); state != "" {
 		e.State = state
 		e.Priority = effective.Priority
+		e.Move = v.moveOf(router, state)
 		events = append(events, e)
 	}
 	group := v.Config.GroupOf(block)
@@ -269,9 +270,18 @@ func (v *rolesView) events(router string, reason vrrp.Reason) (events []Event) {
 		e.Subject = Subject{Group: true, Name: group.Name}
 		e.State = state
 		e.Priority = 0
+		e.Move = v.moveOf(router, state)
 		events = append(events, e)
 	}
 	return events
+}
+
+// moveOf returns the takeover of a virtual router, if it has made its block or group enter the given state.
+func (v *rolesView) moveOf(router string, state State) journal.Move {
+	if state != Master {
+		return journal.Move{}
+	}
+	return v.takeovers[router]
 }
 
 // stateOf returns a sync group's state, or "" if its members haven't settled on one. The result is cached, because a

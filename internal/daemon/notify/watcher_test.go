@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
@@ -26,7 +27,7 @@ type watched struct {
 func newWatched(c *config.Config) *watched {
 	view := nodeview.View{Index: nodeview.NewIndex(c), Roles: make(map[string]desired.Role)}
 	w := &watched{Watcher: NewWatcher(), v: view}
-	w.in.Failures = func() map[string]string { return nil }
+	w.in.Takeovers = func() map[string]journal.Move { return nil }
 	w.advance()
 	return w
 }

@@ -69,6 +69,8 @@ type Options struct {
 	Reloader *reload.Reloader
 	// Maintenance turns this node's maintenance mode on or off.
 	Maintenance func(context.Context, api.MaintenanceRequest) (api.MaintenanceResult, error)
+	// Events returns this node's events.
+	Events func(context.Context) ([]journal.Event, error)
 	// Shared lists data to keep in sync in addition to the overrides and the config, which are always included.
 	Shared      []Shared
 	StateFolder *statefile.Folder

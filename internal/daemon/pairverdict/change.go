@@ -35,11 +35,18 @@ func (c Change) Began() time.Time {
 	return c.Since
 }
 
+// Lasted returns how long the previous state lasted, or zero if there is none.
+func (c Change) Lasted() time.Duration {
+	if c.Previous.State == "" {
+		return 0
+	}
+	return c.Since.Sub(c.Previous.Since)
+}
+
 // Before says how long the previous state lasted, as in "Not served for 24 s". It is empty if there is none.
 func (c Change) Before() string {
 	if c.Previous.State == "" {
 		return ""
 	}
-	lasted := c.Since.Sub(c.Previous.Since)
-	return fmt.Sprintf("%s for %s", linePrefixes[c.Previous.State], phrase.Duration(lasted, phrase.InWords))
+	return fmt.Sprintf("%s for %s", linePrefixes[c.Previous.State], phrase.Duration(c.Lasted(), phrase.InWords))
 }

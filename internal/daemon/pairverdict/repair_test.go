@@ -1,6 +1,7 @@
 package pairverdict
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -26,12 +27,28 @@ func TestRefusedCertificateIsNotBlamedOnAStoppedService(t *testing.T) {
 	}
 }
 
-func TestTerseTrackerStateBecomesASentence(t *testing.T) {
+func TestTrackerStateBecomesASentence(t *testing.T) {
 	f := healthyFacts()
 	drain := trackers[1].Name()
-	f.Routers[0].Members[1].Ineligible = hindrance.Of(hindrance.Tracker, drain).Described(drain + " down")
+	f.Routers[0].Members[1].Ineligible = hindrance.Of(hindrance.Tracker, drain).Described(drain + " is down")
 	v := Judge(f)
 	if !strings.HasSuffix(v.Text, drain+" is down on lvs2.") || !strings.Contains(v.Remedy, drain+" is down there") {
 		t.Errorf("%s Remedy: %s", v.Text, v.Remedy)
+	}
+}
+
+func TestVerdictNamesTheRoutersOfItsCause(t *testing.T) {
+	f := healthyFacts()
+	if got := Judge(f).Routers; got != nil {
+		t.Errorf("a healthy pair blames %q", got)
+	}
+	broken := f.Routers[0]
+	broken.Name = "db"
+	broken.Members = slices.Clone(broken.Members)
+	broken.Members[0].Outage = "clients fail"
+	f.Routers[0].Members[1].Lack = serversDown("proxy") // less grave
+	f.Routers = append(f.Routers, broken)
+	if got := Judge(f).Routers; !slices.Equal(got, []string{"db"}) {
+		t.Errorf("the verdict blames %q, want db", got)
 	}
 }

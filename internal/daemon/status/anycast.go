@@ -25,6 +25,7 @@ func (v *View) addAnycast(s *api.Status) {
 	offers := slicesx.Map(s.Anycast, v.offer)
 	if s.OnlyAnycast() {
 		judged := pairverdict.JudgeOffers(offers)
+		evidence, proven := v.evidence(judged, eligibility.Facts{})
 		s.Pair = api.PairStatus{
 			State:     judged.State,
 			Cause:     judged.Cause.Name,
@@ -32,7 +33,8 @@ func (v *View) addAnycast(s *api.Status) {
 			Text:      judged.Text,
 			Lines:     judged.Lines,
 			Remedy:    judged.Remedy,
-			Evidence:  v.evidence(judged, eligibility.Facts{}),
+			Evidence:  evidence,
+			Proven:    proven,
 			Served:    judged.Served,
 			By:        append([]string{}, judged.By...), // never null in JSON
 			Nodes:     []string{s.Node},

@@ -18,10 +18,10 @@ import (
 )
 
 // evidence returns a sentence about the evidence that clients are served, or about why there is none. It is empty if
-// the verdict already reports an outage or two masters, or if nothing is known.
-func (v *View) evidence(judged pairverdict.Verdict, facts eligibility.Facts) string {
+// the verdict already reports an outage or two masters, or if nothing is known. proven is true for evidence.
+func (v *View) evidence(judged pairverdict.Verdict, facts eligibility.Facts) (text string, proven bool) {
 	if !judged.Served || judged.State == api.PairTwoMasters {
-		return ""
+		return "", false
 	}
 	var all clientwatch.Finding
 	for i, block := range v.Config.VRRP {
@@ -41,12 +41,12 @@ func (v *View) evidence(judged pairverdict.Verdict, facts eligibility.Facts) str
 	}
 	switch {
 	case all.Doubt != "":
-		return "Not known " + all.Doubt + "."
+		return "Not known " + all.Doubt + ".", false
 	case all.Proof != "":
 		age := max(0, v.Now.Sub(all.At))
-		return fmt.Sprintf("Evidence: %s %v ago.", all.Proof, age.Round(time.Second))
+		return fmt.Sprintf("Evidence: %s %v ago.", all.Proof, age.Round(time.Second)), true
 	}
-	return ""
+	return "", false
 }
 
 // listenerTraffic returns whether clients' recent connections to a listener completed or failed, or nil if nothing is

@@ -7,14 +7,23 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
-	"github.com/haldir-lb/haldir/internal/daemon/pairverdict"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 func TestLastFailureComesFromTheEvents(t *testing.T) {
-	takeover := func(age time.Duration, move string) journal.Event {
-		return journal.Event{Kind: journal.KindTakeover, At: noon.Add(-age), Reason: move + " after a failure: x"}
+	takeover := func(age time.Duration, to string) journal.Event {
+		move := &journal.Move{To: to, Cause: "x"}
+		return journal.Event{Kind: journal.KindTakeover, At: noon.Add(-age), Move: move, Gained: to == "lvs1"}
 	}
+	stored := journal.Event{Kind: journal.KindTakeover, At: noon, Reason: "took over from lvs2 after a failure: x"}
+	drilled := takeover(0, "lvs1")
+	drilled.Move.Kind = journal.MoveDrill
+	drilled.Move.Request = journal.Request{Command: "drill node", Node: "lvs2"}
+	drill := func(what string) journal.Event {
+		return journal.Event{Kind: journal.KindDrill, At: noon, Subject: "node", To: what}
+	}
+	began, undone := drill(journal.DrillBegan), drill(journal.DrillTakenBack)
+	const died = "lvs1 started again after it had died"
 	master := journal.Event{Kind: journal.KindTransition, To: string(vrrpstate.Master)}
 	backup := journal.Event{Kind: journal.KindTransition, To: string(vrrpstate.Backup)}
 	start := journal.Event{Kind: journal.KindStart, At: noon, To: NodeStarted}
@@ -29,14 +38,19 @@ func TestLastFailureComesFromTheEvents(t *testing.T) {
 		events events
 		want   string
 	}{
-		"within a day":    {events{takeover(23*time.Hour, "took over from lvs2")}, "lvs1 took over, because x"},
-		"before that":     {events{takeover(25*time.Hour, "took over from lvs2")}, ""},
-		"the old master":  {events{takeover(0, "gave up the master role to lvs2")}, "lvs2 took over, because on lvs1"},
-		"no successor":    {events{takeover(0, "gave up the master role")}, "lvs1 gave up the master role"},
-		"a dead master":   {events{takeover(time.Hour, "took over"), master, start}, "lvs1 started again"},
+		"within a day":    {events{takeover(23*time.Hour, "lvs1")}, "lvs1 took over, because x"},
+		"before that":     {events{takeover(25*time.Hour, "lvs1")}, ""},
+		"the old master":  {events{takeover(0, "lvs2")}, "lvs2 took over, because on lvs1"},
+		"no successor":    {events{takeover(0, "")}, "lvs1 gave up the master role"},
+		"a dead master":   {events{takeover(time.Hour, "lvs1"), master, start}, died},
+		"an older event":  {events{stored}, "lvs1 " + stored.Reason},
+		"a drill there":   {events{drilled}, "during haldir drill node on lvs2, lvs1 took over"},
+		"a drill here":    {events{master, began, undone, start}, "lvs1 started again after a drill"},
+		"after a drill":   {events{master, began, start, master, start}, died},
+		"their drill":     {events{master, drill(journal.DrillElsewhere), start}, died},
 		"a dead backup":   {events{master, backup, start}, ""},
 		"a planned start": {events{master, {Kind: journal.KindStop}, start}, ""},
-		"an outage":       {events{takeover(time.Hour, "took over"), outage, recovery}, "an outage"},
+		"an outage":       {events{takeover(time.Hour, "lvs1"), outage, recovery}, "an outage"},
 		"a slow start":    {events{verdict("", api.PairNotServed), recovery}, ""},
 		"a lost backup":   {events{verdict(api.PairOK, api.PairNotRedundant)}, ""},
 		"an upgrade":      {events{master, {Kind: journal.KindStart, At: noon}}, ""},
@@ -60,8 +74,7 @@ func TestAnOutageClaimsOnlyALengthThatWeKnow(t *testing.T) {
 		reason := "Verdict " + string(to) + "."
 		e := journal.Event{Kind: journal.KindPair, At: noon, From: string(from), To: string(to), Reason: reason}
 		if from != "" {
-			previous := pairverdict.Period{State: from, Since: noon.Add(-24 * time.Second)}
-			e.Detail = "Before: " + pairverdict.Change{Since: noon, Previous: previous}.Before() + "."
+			e.LastedMS = 24_000
 		}
 		return e
 	}
@@ -69,15 +82,13 @@ func TestAnOutageClaimsOnlyALengthThatWeKnow(t *testing.T) {
 	outage, recovery := verdict(ok, down), verdict(down, ok)
 	longAgo, untimed := outage, recovery
 	longAgo.At = noon.Add(-30 * time.Hour)
-	untimed.Detail = ""
+	untimed.LastedMS = 0
 	rounded := recovery
-	rounded.Detail = "Before: " + pairverdict.Change{
-		Since:    noon,
-		Previous: pairverdict.Period{State: down, Since: noon.Add(-119 * time.Second)},
-	}.Before() + "."
+	rounded.LastedMS = 119_000
 	start := journal.Event{Kind: journal.KindStart, At: noon, To: NodeStarted}
 	upgrade := journal.Event{Kind: journal.KindStart, At: noon}
-	takeover := journal.Event{Kind: journal.KindTakeover, At: noon, Reason: "took over from lvs2 after a failure: x"}
+	takeover := journal.Event{Kind: journal.KindTakeover, At: noon, Gained: true}
+	takeover.Move = &journal.Move{To: "lvs1", Cause: "x"}
 	const (
 		quote     = `. The verdict was "Verdict not served"`
 		lasted    = "an outage that lasted 24 s" + quote

@@ -4,11 +4,12 @@ package report
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // Report describes one drill. Its times are based on the clock of Node.
@@ -182,21 +183,38 @@ func (r Report) streams() []Stream {
 // MomentOf converts an event of a node's journal. The result news is false for events that add nothing to the timeline:
 // actions of operators, the drill itself, changes of the pair verdict, and the causes of takeovers.
 func MomentOf(node string, e journal.Event) (m Moment, news bool) {
-	withoutKind := strings.TrimPrefix(e.String(), string(e.Kind)+" ")
+	text := e.String()
+	if topic, rest := e.Words(); topic == string(e.Kind) && e.Subject != "" {
+		text = rest
+	}
 	m = Moment{
 		At:      e.At,
 		Node:    node,
 		Kind:    Other,
 		Subject: e.Subject,
-		Text:    withoutKind + ".",
+		Text:    text + ".",
 	}
 	switch e.Kind {
-	case journal.KindOperator, journal.KindPair, journal.KindDrill, journal.KindTakeover:
+	case journal.KindOperator, journal.KindPair, journal.KindDrill, journal.KindTakeover, journal.KindMove:
 		return m, false
 	case journal.KindTransition:
 		m.Kind = Role
 		m.To = e.To
-		m.Text = fmt.Sprintf("%s becomes %s: %s.", e.Subject, e.To, e.Reason)
+		change := "becomes " + e.To
+		switch vrrpstate.State(e.To) {
+		case vrrpstate.Init:
+			change = "becomes " + ineligible
+		case vrrpstate.Leaving:
+			change = "is leaving the master role"
+		}
+		m.Text = fmt.Sprintf("%s %s: %s.", e.Subject, change, e.Reason)
+	case journal.KindLinger:
+		switch e.To {
+		case journal.LingerBegan:
+			m.Text = fmt.Sprintf("%s starts to linger: %s.", e.Subject, e.Detail)
+		case journal.LingerEnded:
+			m.Text = fmt.Sprintf("%s stops lingering: %s.", e.Subject, phrase.Join(e.Reason, e.Detail))
+		}
 	case journal.KindIPVS, journal.KindDrift:
 		m.Kind = IPVS
 		m.Text = fmt.Sprintf("The IPVS table changes: %s.", e.Detail)
