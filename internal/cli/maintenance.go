@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -114,8 +113,7 @@ func (c *maintenanceCommand) printOutcome(request api.MaintenanceRequest, result
 		return fmt.Errorf("%s will pick up the request when it can be reached: %s; to replace the request, run %s",
 			node, result.Later, opposite)
 	case result.Refused != "" && request.Node != "":
-		reason := strings.Replace(result.Refused, "this node", "it", 1)
-		return fmt.Errorf("%s refuses: %s", node, reason)
+		return fmt.Errorf("%s refuses, and says: %s", node, result.Refused)
 	case result.Refused != "" && !request.On:
 		return fmt.Errorf("still in maintenance: %s (to end it anyway, use --force)", result.Refused)
 	case result.Refused != "" && needsForce(result.Handovers):

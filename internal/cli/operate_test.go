@@ -195,7 +195,7 @@ func TestOperatorCommands(t *testing.T) {
 			args:    "maintenance on lvs2",
 			backend: operatorBackend{maintenance: api.MaintenanceResult{Refused: "this node is still needed"}},
 			want:    exitProblem,
-			stderr:  "haldir: lvs2 refuses: it is still needed\n",
+			stderr:  "haldir: lvs2 refuses, and says: this node is still needed\n",
 			asked:   "{On:true Reason: Force:false For:0 Node:lvs2}",
 		},
 		{

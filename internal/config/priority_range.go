@@ -23,6 +23,8 @@ type PriorityRange struct {
 type TrackerEffect struct {
 	Tracker string `json:"tracker"`
 	Effect  string `json:"effect"`
+	// Factor is the tracker that Effect describes.
+	Factor track.Factor `json:"-"`
 }
 
 // PriorityRange returns the effect that the trackers of a virtual router can have on a node with a
@@ -67,7 +69,7 @@ func sumEffects(trackers []Tracker, isOwner bool) (sum trackerEffects) {
 		sum.low += f.Worst()
 		sum.high += f.Best()
 		sum.healthy += max(f.Weight, 0)
-		sum.worst = append(sum.worst, TrackerEffect{Tracker: t.Name(), Effect: worstEffect(f, isOwner)})
+		sum.worst = append(sum.worst, TrackerEffect{Tracker: t.Name(), Effect: worstEffect(f, isOwner), Factor: f})
 	}
 	return sum
 }

@@ -33,7 +33,7 @@ func TestJudge(t *testing.T) {
 		Priority:   1,
 		Eligible:   true,
 		LastResort: true,
-		Why:        "interface eth1 down",
+		Why:        "interface eth1 is down",
 	}
 	tests := []struct {
 		name    string
@@ -64,7 +64,7 @@ func TestJudge(t *testing.T) {
 			factors: []Factor{required(Down)},
 			before:  running,
 			late:    false,
-			want:    EffectivePriority{Priority: 100, Why: "interface eth1 down"},
+			want:    EffectivePriority{Priority: 100, Why: "interface eth1 is down"},
 		},
 		{
 			name:    "required down on the owner",
@@ -72,7 +72,7 @@ func TestJudge(t *testing.T) {
 			factors: []Factor{required(Down)},
 			before:  running,
 			late:    false,
-			want:    EffectivePriority{Priority: 255, Why: "interface eth1 down"},
+			want:    EffectivePriority{Priority: 255, Why: "interface eth1 is down"},
 		},
 		{
 			name:    "last resort",
@@ -84,7 +84,7 @@ func TestJudge(t *testing.T) {
 				Priority:   1,
 				Eligible:   true,
 				LastResort: true,
-				Why:        "interface eth1 down, script up: +60",
+				Why:        "interface eth1 is down, script up: +60",
 			},
 		},
 		{
@@ -109,7 +109,7 @@ func TestJudge(t *testing.T) {
 			factors: []Factor{lastResort(Down), required(Down)},
 			before:  running,
 			late:    false,
-			want:    EffectivePriority{Priority: 100, Why: "interface eth1 down, interface eth1 down"},
+			want:    EffectivePriority{Priority: 100, Why: "interface eth1 is down, interface eth1 is down"},
 		},
 		{
 			name:    "last resort until checked",
@@ -270,7 +270,7 @@ func TestJudge(t *testing.T) {
 			factors: []Factor{required(Down), weighted(-1, Unknown)},
 			before:  EffectivePriority{},
 			late:    false,
-			want:    EffectivePriority{Priority: 100, Why: "interface eth1 down, script not checked yet"},
+			want:    EffectivePriority{Priority: 100, Why: "interface eth1 is down, script not checked yet"},
 		},
 	}
 	for _, test := range tests {

@@ -26,7 +26,7 @@ func TestReplicaIsOutWithoutAFault(t *testing.T) {
 		{
 			name:  "a fault",
 			other: Factor{Name: "uplink", Status: Down},
-			why:   "uplink down",
+			why:   "uplink is down",
 		},
 		{
 			name:    "an excused server",

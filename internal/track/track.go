@@ -206,10 +206,10 @@ func Effective(base uint8, factors []Factor, before EffectivePriority, late bool
 			p.NotLeader = true
 		case f.Fails():
 			p.Eligible = false
-			why = append(why, f.Name+" "+f.state())
+			why = append(why, f.clause())
 		case f.MakesLastResort():
 			p.LastResort = true
-			why = append(why, f.Name+" "+f.state())
+			why = append(why, f.clause())
 		case known:
 			change := f.Change()
 			sum += change
@@ -326,6 +326,14 @@ func namesOf(factors []Factor, matches func(Factor) bool) (names []string) {
 		}
 	}
 	return names
+}
+
+// clause describes a tracker that keeps its node from being master.
+func (f Factor) clause() string {
+	if f.Status == Down && !f.Misdirected {
+		return f.Name + " is down"
+	}
+	return f.Name + " " + f.state()
 }
 
 // state describes the status.

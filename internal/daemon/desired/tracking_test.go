@@ -155,7 +155,7 @@ track = [{ check = { type = "http", port = ` + port + `, path = "/healthz" }, ev
 		}
 	}
 	const eligible, ineligible = true, false
-	down := "http 127.0.0.1:" + port + "/healthz down"
+	down := "http 127.0.0.1:" + port + "/healthz is down"
 	awaitPriority(ineligible, 100, down)
 	broken.Store(false)
 	awaitPriority(eligible, 100, "")

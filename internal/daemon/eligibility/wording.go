@@ -3,7 +3,6 @@ package eligibility
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
@@ -50,12 +49,5 @@ func Clause(h hindrance.Hindrance) string {
 	if h.Is(hindrance.Address) {
 		return h.Subjects.First() + " " + cmp.Or(h.Detail, "is missing")
 	}
-	text := h.String()
-	if h.IsLack() {
-		return text
-	}
-	for _, tracker := range h.Subjects.All() { // the reasons of package track are terse
-		text = strings.Replace(text, tracker+" down", tracker+" is down", 1)
-	}
-	return text
+	return h.String()
 }
