@@ -139,7 +139,7 @@ func (t *translator) reportPanic(s *statement, svc *service) {
 	if svc.servesWeb() && !slices.ContainsFunc(svc.real, hasOtherCheck) {
 		t.notes.differs(s.Place, s.name,
 			"if all its web servers fail their checks, they keep getting clients, because they may only be slow. "+
-				"panic = \"0%%\" refuses the clients instead")
+				"If the check picks a leader, set panic = \"0%%\" and on_failure = \"remove\"")
 	}
 }
 
