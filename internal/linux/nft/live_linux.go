@@ -16,7 +16,7 @@ type Live struct {
 	Exists  bool
 	Dormant bool // its chains get no packets
 	Sets    []Set
-	// Chains lists all chains. One that a Chain cannot express, because it has no hook or drops by default, has no Type.
+	// Chains lists all chains. One that has no hook has no Type, and neither has one that drops by default.
 	Chains []Chain
 }
 

@@ -19,7 +19,8 @@ type Table struct {
 	Chains []Chain
 }
 
-// Chain is a base chain that accepts the packets which its rules do not decide.
+// Chain is a base chain that accepts the packets which its rules do not decide. Without a Type, it's a regular chain,
+// which only gets the packets that other chains send to it.
 type Chain struct {
 	Name     string
 	Type     nftables.ChainType

@@ -100,8 +100,13 @@ func (tx *transaction) extend(want Table, live Live) {
 	for _, set := range want.Sets {
 		tx.extendSet(table, set, live)
 	}
+	// All chains come before any rule, because a rule may jump to a later chain.
+	var missing []*nftables.Rule
 	for _, chain := range want.Chains {
-		tx.extendChain(table, chain, live)
+		missing = append(missing, tx.extendChain(table, chain, live)...)
+	}
+	for _, rule := range missing {
+		tx.conn.AddRule(rule)
 	}
 }
 
@@ -130,14 +135,12 @@ func (tx *transaction) extendSet(table *nftables.Table, want Set, live Live) {
 	}
 }
 
-func (tx *transaction) extendChain(table *nftables.Table, want Chain, live Live) {
-	chain := &nftables.Chain{
-		Table:    table,
-		Name:     want.Name,
-		Type:     want.Type,
-		Hooknum:  &want.Hook,
-		Priority: &want.Priority,
-		Device:   want.Device,
+// extendChain plans the changes to a chain itself, and returns the rules that then have to be added to it.
+func (tx *transaction) extendChain(table *nftables.Table, want Chain, live Live) []*nftables.Rule {
+	chain := &nftables.Chain{Table: table, Name: want.Name, Type: want.Type, Device: want.Device}
+	if want.Type != "" {
+		chain.Hooknum = &want.Hook
+		chain.Priority = &want.Priority
 	}
 	present, exists := findChain(live.Chains, want.Name)
 	shared := min(len(present.Rules), len(want.Rules))
@@ -154,12 +157,12 @@ func (tx *transaction) extendChain(table *nftables.Table, want Chain, live Live)
 	case shared < len(want.Rules):
 		missing = want.Rules[shared:]
 	default:
-		return
+		return nil
 	}
 	tx.changes = true
-	for _, rule := range missing {
-		tx.conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: rule})
-	}
+	return slicesx.Map(missing, func(rule Rule) *nftables.Rule {
+		return &nftables.Rule{Table: table, Chain: chain, Exprs: rule}
+	})
 }
 
 func findChain(chains []Chain, name string) (Chain, bool) {
