@@ -12,4 +12,6 @@ type LingerStatus struct {
 type RelayStatus struct {
 	Router string `json:"router"` // the name of the block
 	To     string `json:"to"`     // the node to which this node relays the segments of these connections
+	// Stalled is how many connections this node has stopped relaying because their segments went unanswered.
+	Stalled int `json:"stalled,omitempty"`
 }

@@ -33,7 +33,11 @@ func LingerProgress(all []api.LingerStatus) string {
 func Relays(all []api.RelayStatus) string {
 	var b strings.Builder
 	for _, r := range all {
-		fmt.Fprintf(&b, "%s: this node relays older connections to %s, where they finish\n", r.Router, r.To)
+		fmt.Fprintf(&b, "%s: this node relays older connections to %s, where they finish", r.Router, r.To)
+		if r.Stalled > 0 {
+			fmt.Fprintf(&b, "; it gave up on %s that stalled", phrase.Count(r.Stalled, "connection"))
+		}
+		b.WriteString("\n")
 	}
 	return b.String()
 }

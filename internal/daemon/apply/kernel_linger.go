@@ -26,8 +26,9 @@ type LingerHost interface {
 	LacksRoute(tcpconn.Connection) bool
 	// ReceivedSegments returns how many TCP segments this host has accepted for a VIP on which it lingers.
 	ReceivedSegments(relay.Hidden) (uint64, error)
-	// RelayedSegments returns how many TCP segments this host has relayed to a VIP's old master.
-	RelayedSegments(relay.Relay) (uint64, error)
+	// Relayed returns how many TCP segments this host has relayed to a VIP's old master, and how many connections have
+	// stalled.
+	Relayed(relay.Relay) (relay.Tally, error)
 	// StrandedSockets returns the TCP sockets whose local address is one of the given ones and is no longer on this
 	// host.
 	StrandedSockets([]netip.Addr) ([]tcpconn.Socket, error)
@@ -53,7 +54,7 @@ func (*Kernel) LacksRoute(c tcpconn.Connection) bool { return tcpconn.LacksRoute
 
 func (*Kernel) ReceivedSegments(h relay.Hidden) (uint64, error) { return relay.Received(h) }
 
-func (*Kernel) RelayedSegments(r relay.Relay) (uint64, error) { return relay.Relayed(r) }
+func (*Kernel) Relayed(r relay.Relay) (relay.Tally, error) { return relay.Relayed(r) }
 
 func (*Kernel) StrandedSockets(at []netip.Addr) ([]tcpconn.Socket, error) {
 	return tcpconn.Stranded(at)

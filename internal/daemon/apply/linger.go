@@ -162,7 +162,7 @@ func (a *Applier) recordRelays(relays []relay.Relay, changed bool, err error) er
 	switch {
 	case changed && len(relays) == 0:
 		a.log.Info("stopped relaying to the old master")
-	case changed:
+	case changed && a.linger.lacksAny(relays):
 		a.log.Info("relaying to the old master", "addresses", len(relays))
 	}
 	a.linger.relays = relays

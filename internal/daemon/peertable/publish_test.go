@@ -167,3 +167,20 @@ func TestMessagesAreSignedWithTheKeyOfTheAdverts(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeSendsExtraHeartbeatsOnlyWhileItLingers(t *testing.T) {
+	p := newPublisher()
+	for _, state := range []peermsg.LingerState{peermsg.LingerHolds, peermsg.LingerLingers, peermsg.LingerReady} {
+		p.own.Lingers = []peermsg.Linger{{Address: other, State: state}}
+		p.publish()
+		if p.publish() != nil {
+			t.Errorf("%s: a heartbeat follows immediately", state)
+		}
+		p.v.Now = p.v.Now.Add(peermsg.EveryInLinger)
+		want := state == peermsg.LingerLingers
+		due := p.Next().Equal(p.v.Now)
+		if sent := p.publish() != nil; sent != want || due != want {
+			t.Errorf("%s: a heartbeat is due: %v, and sent: %v", state, due, sent)
+		}
+	}
+}

@@ -71,7 +71,7 @@ var owners = map[string]owner{
 	"units": func(_ context.Context, addresses []netip.Addr) error { return nft.DropRefusals(addresses) },
 	"relays": ownerOf(onlyError(relay.Set), func(a netip.Addr) relay.Relay {
 		unknown := relay.Unknown{Via: a.Next(), Ports: web, Servers: []relay.Server{{Address: a.Prev(), Ports: web[0]}}}
-		return relay.Relay{Address: a, In: "lo", Out: "lo", Services: web, IPVS: unknown}
+		return relay.Relay{Address: a, In: "lo", Out: "lo", Services: web, IPVS: unknown, Watch: true}
 	}),
 	"hidden": ownerOf(onlyError(relay.Hide), func(a netip.Addr) relay.Hidden {
 		return relay.Hidden{Address: a, In: "lo", Services: web}

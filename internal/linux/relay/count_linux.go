@@ -54,7 +54,8 @@ func (c counterChain) chain() nft.Chain {
 }
 
 func (c counterChain) read() (uint64, error) {
-	return readCounter(nft.ChainID{Family: nftables.TableFamilyINet, Table: HiddenTable, Name: chainName(c)})
+	packets, err := readCounters(nft.ChainID{Family: nftables.TableFamilyINet, Table: HiddenTable, Name: chainName(c)}, 1)
+	return packets[0], err
 }
 
 // Received returns how many TCP segments for a hidden VIP this host has accepted on the interface h.In, either for
@@ -72,31 +73,48 @@ func Received(h Hidden) (uint64, error) {
 	return local + translated, nil
 }
 
-// Relayed returns how many TCP segments addressed to the VIP this host has relayed to the old master. It doesn't count
-// the replies of NAT real servers.
-func Relayed(r Relay) (uint64, error) {
-	ingress := nft.ChainID{Family: nftables.TableFamilyNetdev, Table: RelayTable, Name: ingressChainName(r)}
-	unrecorded, err := readCounter(ingress)
-	if err != nil || len(r.IPVS.Ports) == 0 {
-		return unrecorded, err
-	}
-	clients := nft.ChainID{Family: familyOf(r.Address).table, Table: RelayTable, Name: clientsChainName(r.Address)}
-	unknown, err := readCounter(clients)
-	return unrecorded + unknown, err
+// Tally is what a relay has done so far.
+type Tally struct {
+	Segments uint64 // the relayed TCP segments that were addressed to the VIP, unlike the replies of NAT real servers
+	Stalled  uint64 // the connections that are no longer relayed; see Relay.Watch
 }
 
-// readCounter returns the total packet count of all counters in a chain, or ErrNoCounter if it has none.
-func readCounter(chain nft.ChainID) (packets uint64, err error) {
+// Relayed reads a relay's counters.
+func Relayed(r Relay) (Tally, error) {
+	direct, err := readPassage(nftables.TableFamilyNetdev, ingressChainName(r))
+	var clients, replies Tally
+	if err == nil && len(r.IPVS.Ports) > 0 {
+		clients, err = readPassage(familyOf(r.Address).table, clientsChainName(r.Address))
+	}
+	if err == nil && len(r.IPVS.Servers) > 0 {
+		replies, err = readPassage(familyOf(r.Address).table, repliesChainName(r.Address))
+	}
+	return Tally{
+		Segments: direct.Segments + clients.Segments,
+		Stalled:  direct.Stalled + clients.Stalled + replies.Stalled,
+	}, err
+}
+
+// readPassage reads the counters of a base chain's passage; see passage.passRules.
+func readPassage(family nftables.TableFamily, base string) (Tally, error) {
+	packets, err := readCounters(nft.ChainID{Family: family, Table: RelayTable, Name: passChainName(base)}, 2)
+	return Tally{Stalled: packets[0], Segments: packets[1]}, err
+}
+
+// readCounters returns the packet counts of a chain that should have n counters. If it doesn't, the counts are zero and
+// the error is ErrNoCounter.
+func readCounters(chain nft.ChainID, n int) (packets []uint64, err error) {
 	rules, err := nft.Rules(chain)
 	if err != nil {
-		return 0, fmt.Errorf("reading the nftables table %s: %w", chain.Table, err)
+		return make([]uint64, n), fmt.Errorf("reading the nftables table %s: %w", chain.Table, err)
 	}
-	err = ErrNoCounter
 	for _, e := range slices.Concat(rules...) {
 		if c, ok := e.(*expr.Counter); ok {
-			packets += c.Packets
-			err = nil
+			packets = append(packets, c.Packets)
 		}
 	}
-	return packets, err
+	if len(packets) != n {
+		return make([]uint64, n), ErrNoCounter
+	}
+	return packets, nil
 }

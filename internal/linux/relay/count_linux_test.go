@@ -61,8 +61,9 @@ func TestOldMasterCountsOnlyTheSegmentsThatItAccepts(t *testing.T) {
 			testenv.Await(t, "relayed segments", func() bool {
 				_, err := conn.Write([]byte{1})
 				testenv.Must(t, err)
-				s.mustIn(s.servers[2], func() (err error) {
-					relayed, err = Relayed(relayTo(1))
+				s.mustIn(s.servers[2], func() error {
+					tally, err := Relayed(relayTo(1))
+					relayed = tally.Segments
 					return err
 				})
 				return relayed >= 3

@@ -41,6 +41,7 @@ func store(header expr.PayloadBase, offset uint32, data []byte) []expr.Any {
 const (
 	sourcePortAt      = 0
 	destinationPortAt = 2
+	sequenceAt        = 4
 	flagsAt           = 13
 )
 

@@ -264,12 +264,11 @@ func TestUpgradeReplacesTheRulesWithoutAGap(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		lastRelease := func(c relayChain) []nft.Rule {
-			fromOldMaster := nft.MatchBytes(expr.PayloadBaseLLHeader, sourceMACAt, c.To[:])
-			extra := slices.Concat(isEthernet(), fromOldMaster, verdict(expr.VerdictAccept))
-			return slices.Concat(c.recordRules(), []nft.Rule{extra}, c.forwardRules())
-		}
-		if _, err := nft.Sync(t.Context(), relayTable([]relayChain{chain}, lastRelease)); err != nil {
+		lastRelease := relayTable([]relayChain{chain}, false /* complete */)
+		fromOldMaster := nft.MatchBytes(expr.PayloadBaseLLHeader, sourceMACAt, chain.To[:])
+		extra := slices.Concat(isEthernet(), fromOldMaster, verdict(expr.VerdictAccept))
+		lastRelease.Chains[0].Rules = append(chain.recordRules(), extra)
+		if _, err := nft.Sync(t.Context(), lastRelease); err != nil {
 			return err
 		}
 		startsOver, err := record(t.Context(), []relayChain{chain})

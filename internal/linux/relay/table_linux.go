@@ -47,11 +47,11 @@ func Try() error {
 		return err
 	}
 	services := Ports{{Protocol: tcp, From: 1, To: 2}}
-	relay, err := newRelayChain(Relay{Address: example, In: "lo", Out: "lo", Services: services})
+	relay, err := newRelayChain(Relay{Address: example, In: "lo", Out: "lo", Services: services, Watch: true})
 	if err != nil {
 		return err
 	}
-	relays := relayTable([]relayChain{relay}, relayChain.allRules)
+	relays := relayTable([]relayChain{relay}, true /* complete */)
 	arp, inet := hiddenTables([]Hidden{{Address: example, Services: services, In: "lo"}}, probeRequests)
 	if err := nft.Try(relays, arp, inet); err != nil {
 		return explain(err)

@@ -63,7 +63,7 @@ func (*Host) LacksRoute(tcpconn.Connection) bool { return false }
 
 func (*Host) ReceivedSegments(relay.Hidden) (uint64, error) { return 0, nil }
 
-func (*Host) RelayedSegments(relay.Relay) (uint64, error) { return 0, nil }
+func (*Host) Relayed(relay.Relay) (relay.Tally, error) { return relay.Tally{}, nil }
 
 func (h *Host) StrandedSockets(at []netip.Addr) ([]tcpconn.Socket, error) {
 	h.Mu.Lock()
