@@ -22,6 +22,10 @@ type LingerHost interface {
 	TryLinger() error
 	// OpenConnections returns the open TCP connections whose local address is one of the given ones.
 	OpenConnections([]netip.Addr) ([]tcpconn.Connection, error)
+	// Listeners returns the addresses and ports on which this host accepts TCP connections.
+	Listeners() ([]netip.AddrPort, error)
+	// Refused returns the lingering VIPs and ports on which this host has just refused one of its own programs.
+	Refused() ([]netip.AddrPort, error)
 	// LacksRoute reports whether the host has no route to a connection's remote address.
 	LacksRoute(tcpconn.Connection) bool
 	// ReceivedSegments returns how many TCP segments this host has accepted for a VIP on which it lingers.
@@ -49,6 +53,10 @@ func (*Kernel) TryLinger() error { return relay.Try() }
 func (*Kernel) OpenConnections(at []netip.Addr) ([]tcpconn.Connection, error) {
 	return tcpconn.List(at)
 }
+
+func (*Kernel) Listeners() ([]netip.AddrPort, error) { return tcpconn.Listeners() }
+
+func (*Kernel) Refused() ([]netip.AddrPort, error) { return relay.Refused() }
 
 func (*Kernel) LacksRoute(c tcpconn.Connection) bool { return tcpconn.LacksRoute(c) }
 

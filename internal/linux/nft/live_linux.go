@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
+	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -79,6 +80,26 @@ func (s socket) readSets(table Table) (sets []Set, err error) {
 		sets = append(sets, set)
 	}
 	return sets, nil
+}
+
+// keys reads the keys in a set. It replaces Conn.GetSetElements of the library, whose error doesn't tell whether the
+// set is missing.
+func (s socket) keys(table Table, set string) (keys [][]byte, err error) {
+	filter := map[uint16]string{unix.NFTA_SET_ELEM_LIST_TABLE: table.Name, unix.NFTA_SET_ELEM_LIST_SET: set}
+	all, err := s.dump(typeGetElements, table.Family, filter)
+	if errors.Is(err, unix.ENOENT) {
+		return nil, nil
+	}
+	for _, attributes := range all {
+		elements, err := netlink.NewAttributeDecoder(attribute(attributes, unix.NFTA_SET_ELEM_LIST_ELEMENTS))
+		if err != nil {
+			return nil, err
+		}
+		for elements.Next() {
+			keys = append(keys, attribute(attribute(elements.Bytes(), unix.NFTA_SET_ELEM_KEY), unix.NFTA_DATA_VALUE))
+		}
+	}
+	return keys, err
 }
 
 func (s socket) readChains(table Table) (chains []Chain, err error) {

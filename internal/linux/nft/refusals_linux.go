@@ -33,9 +33,13 @@ func DropRefusals(addresses []netip.Addr) error {
 	return nil
 }
 
-// dropRefusal returns the rule: saddr A, tcp flags == rst|ack, tcp sequence 0, drop. Only the answer to a SYN for a
-// closed port looks like that.
 func dropRefusal(a netip.Addr) []expr.Any {
+	return append(MatchRefusal(a), &expr.Verdict{Kind: expr.VerdictDrop})
+}
+
+// MatchRefusal matches: saddr A, tcp flags == rst|ack, tcp sequence 0. Only the answer to a SYN for a closed port looks
+// like that.
+func MatchRefusal(a netip.Addr) []expr.Any {
 	const (
 		source4At  = 12 // in the header of IPv4
 		source6At  = 8  // in the header of IPv6
@@ -46,6 +50,5 @@ func dropRefusal(a netip.Addr) []expr.Any {
 	return slices.Concat(
 		MatchIP(a, source4At, source6At, unix.IPPROTO_TCP),
 		MatchBytes(expr.PayloadBaseTransportHeader, flagsAt, []byte{rstAck}),
-		MatchBytes(expr.PayloadBaseTransportHeader, sequenceAt, []byte{0, 0, 0, 0}),
-		[]expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}})
+		MatchBytes(expr.PayloadBaseTransportHeader, sequenceAt, []byte{0, 0, 0, 0}))
 }

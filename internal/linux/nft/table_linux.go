@@ -122,6 +122,16 @@ func AddElements(table Table, set string, keys [][]byte) error {
 	return nil
 }
 
+// Elements returns the keys in a set that rules fill. A missing set has none.
+func Elements(table Table, set string) ([][]byte, error) {
+	s, err := dial()
+	if err != nil {
+		return nil, err
+	}
+	defer s.close()
+	return s.keys(table, set)
+}
+
 // LacksFeature reports whether an error of Sync or Try means that the kernel lacks something that a table needs. The
 // kernel reports a missing expression or type of chain as ENOENT.
 func LacksFeature(err error) bool { return Unsupported(err) || errors.Is(err, unix.ENOENT) }

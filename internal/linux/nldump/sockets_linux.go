@@ -11,12 +11,13 @@ import (
 
 // The layout of struct inet_diag_msg, and of struct inet_diag_sockid in it; see sock_diag(7).
 const (
-	socketFamilyAt = 0
-	socketStateAt  = 1
-	socketIDAt     = 4
-	socketQueueAt  = 56
-	socketInodeAt  = 68
-	socketSize     = 72
+	socketFamilyAt      = 0
+	socketStateAt       = 1
+	socketRetransmitsAt = 3
+	socketIDAt          = 4
+	socketQueueAt       = 56
+	socketInodeAt       = 68
+	socketSize          = 72
 
 	localPortAt  = 0
 	remotePortAt = 2
@@ -58,6 +59,8 @@ type Socket struct {
 	State         uint8  // such as unix.BPF_TCP_ESTABLISHED
 	Inode         uint32 // zero if no program has the socket open
 	OnlyIPv6      bool   // it listens, and has the option IPV6_V6ONLY
+	Retransmits   uint8  // of the segment that it's waiting to have acknowledged
+	Marked        bool   // it is connecting, and has a firewall mark
 	// Queue is the number of connections that are waiting to be accepted if the socket listens. Otherwise it's the
 	// number of bytes that the program has yet to read, in which the peer's FIN counts as one.
 	Queue uint32
@@ -123,15 +126,17 @@ func decodeSocket(body []byte) Socket {
 	family := body[socketFamilyAt]
 	id := body[socketIDAt:]
 	return Socket{
-		Local:    decodeEndpoint(family, id[localAt:], id[localPortAt:]),
-		Remote:   decodeEndpoint(family, id[remoteAt:], id[remotePortAt:]),
-		State:    body[socketStateAt],
-		Inode:    Uint32(body[socketInodeAt:]),
-		OnlyIPv6: body[socketStateAt] == unix.BPF_TCP_LISTEN && isOnlyIPv6(body[socketSize:]),
-		Queue:    Uint32(body[socketQueueAt:]),
-		Activity: decodeActivity(body[socketSize:]),
-		family:   family,
-		id:       [idSize]byte(id),
+		Local:       decodeEndpoint(family, id[localAt:], id[localPortAt:]),
+		Remote:      decodeEndpoint(family, id[remoteAt:], id[remotePortAt:]),
+		State:       body[socketStateAt],
+		Inode:       Uint32(body[socketInodeAt:]),
+		OnlyIPv6:    body[socketStateAt] == unix.BPF_TCP_LISTEN && isOnlyIPv6(body[socketSize:]),
+		Queue:       Uint32(body[socketQueueAt:]),
+		Activity:    decodeActivity(body[socketSize:]),
+		Retransmits: body[socketRetransmitsAt],
+		Marked:      body[socketStateAt] == unix.BPF_TCP_SYN_SENT && isMarked(body[socketSize:]),
+		family:      family,
+		id:          [idSize]byte(id),
 	}
 }
 
@@ -153,6 +158,14 @@ func isOnlyIPv6(attributes []byte) bool {
 	const onlyIPv6 = 11 // INET_DIAG_SKV6ONLY
 	value := Attribute(attributes, onlyIPv6)
 	return len(value) == 1 && value[0] != 0
+}
+
+// isMarked reports whether the attributes of a socket have a firewall mark. The kernel only shows it to a process with
+// CAP_NET_ADMIN.
+func isMarked(attributes []byte) bool {
+	const mark = 15 // INET_DIAG_MARK
+	value := Attribute(attributes, mark)
+	return len(value) == 4 && Uint32(value) != 0
 }
 
 // decodeEndpoint decodes the address and the port with which the two slices begin.

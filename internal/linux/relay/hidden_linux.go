@@ -12,6 +12,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 	"github.com/haldir-lb/haldir/internal/linux/nldump"
+	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -34,12 +35,17 @@ func Hide(ctx context.Context, want []Hidden) (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	arp, inet := hiddenTables(want, probeRequests)
+	tracks := tcpconn.Tracked()
+	arp, inet := hiddenTables(want, probeRequests, tracks)
 	changed, err = syncTables(ctx, arp, inet)
+	if tracks && nft.LacksFeature(err) { // only a gateway misses the rule that needs nft_ct
+		arp, inet = hiddenTables(want, probeRequests, false /* tracks */)
+		changed, err = syncTables(ctx, arp, inet)
+	}
 	// If no VIP expects relayed segments, the weaker rules that modify no packets are good enough; see dropRequests.
 	receives := slices.ContainsFunc(want, func(h Hidden) bool { return h.In != "" })
 	if !receives && isForbidden(err) {
-		arp, inet = hiddenTables(want, dropRequests)
+		arp, inet = hiddenTables(want, dropRequests, false /* tracks */)
 		changed, err = syncTables(ctx, arp, inet)
 	}
 	if err != nil {
@@ -76,8 +82,8 @@ func spareRealServer(all []Hidden) ([]Hidden, error) {
 }
 
 // hiddenTables returns the nftables tables for the hidden VIPs. The arp table keeps them out of ARP, and the inet table
-// drops and counts their packets.
-func hiddenTables(all []Hidden, requests requestPolicy) (arp, inet nft.Table) {
+// drops and counts their packets. tracks is true if conntrack is in use.
+func hiddenTables(all []Hidden, requests requestPolicy, tracks bool) (arp, inet nft.Table) {
 	arp = nft.Table{Family: nftables.TableFamilyARP, Name: HiddenTable}
 	inet = nft.Table{Family: nftables.TableFamilyINet, Name: HiddenTable}
 	for _, h := range all {
@@ -94,6 +100,8 @@ func hiddenTables(all []Hidden, requests requestPolicy) (arp, inet nft.Table) {
 			for _, at := range []place{beforeDNAT, afterDNAT, atInput} {
 				inet.Chains = append(inet.Chains, h.counterAt(at).chain())
 			}
+			inet.Chains = append(inet.Chains, h.resetsChain(tracks))
+			includeSets(&inet, familyOf(h.Address).refusedSet())
 		}
 	}
 	return arp, inet

@@ -52,7 +52,8 @@ func Try() error {
 		return err
 	}
 	relays := relayTable([]relayChain{relay}, true /* complete */)
-	arp, inet := hiddenTables([]Hidden{{Address: example, Services: services, In: "lo"}}, probeRequests)
+	hidden := []Hidden{{Address: example, Services: services, In: "lo"}}
+	arp, inet := hiddenTables(hidden, probeRequests, false /* tracks */)
 	if err := nft.Try(relays, arp, inet); err != nil {
 		return explain(err)
 	}
@@ -76,7 +77,7 @@ func isForbidden(err error) bool {
 	if !errors.Is(err, fs.ErrPermission) {
 		return false
 	}
-	return nft.Try(hiddenTables([]Hidden{{Address: example}}, dropRequests)) == nil
+	return nft.Try(hiddenTables([]Hidden{{Address: example}}, dropRequests, false /* tracks */)) == nil
 }
 
 // explain adds the cause and a remedy to an nftables error if the kernel lacks or forbids a feature. It returns other

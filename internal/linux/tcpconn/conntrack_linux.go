@@ -31,9 +31,9 @@ var (
 	outgoing = translation{status: sourceNAT, arrives: nl.CTA_TUPLE_REPLY}
 )
 
-// tracksConnections reports whether the kernel tracks any connection. It reads a sysctl, because a netlink request
+// Tracked reports whether the kernel tracks any connection. It reads a sysctl, because a netlink request
 // would make the kernel load the module.
-func tracksConnections() bool {
+func Tracked() bool {
 	count, err := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count")
 	return err == nil && strings.TrimSpace(string(count)) != "0"
 }
@@ -41,7 +41,7 @@ func tracksConnections() bool {
 // read returns the open connections at some addresses that have this translation. It keeps no other entries in memory,
 // because the table may have millions.
 func (t translation) read(wanted map[netip.Addr]bool) (all []Connection, err error) {
-	if !tracksConnections() {
+	if !Tracked() {
 		return nil, nil
 	}
 	status := binary.BigEndian.AppendUint32(nil, t.status)

@@ -18,11 +18,31 @@ func readSockets(wanted map[netip.Addr]bool) ([]Socket, error) {
 		if !wanted[s.Local.Addr()] || finished(s) {
 			return Socket{}, false
 		}
-		c := Connection{Local: s.Local, Remote: s.Remote}
+		c := Connection{Local: s.Local, Remote: s.Remote, Unanswered: unanswered(s)}
 		return Socket{Connection: c, Request: s.Request()}, true
 	})
 	if err != nil {
 		return nil, fmt.Errorf("listing TCP sockets (the kernel needs the module tcp_diag): %w", err)
+	}
+	return all, nil
+}
+
+// unanswered returns the value of Connection.Unanswered. This host answers its own programs so quickly that only a
+// retransmission shows that something is wrong. Sockets with a firewall mark don't count in that case, because haldir's
+// own checks through a VIP have one.
+func unanswered(s nldump.Socket) bool {
+	if s.State != unix.BPF_TCP_SYN_SENT {
+		return false
+	}
+	return (s.Retransmits > 0 && !s.Marked) || !HasLocalRoute(s.Remote.Addr())
+}
+
+// Listeners returns the addresses and ports on which this host accepts TCP connections.
+func Listeners() ([]netip.AddrPort, error) {
+	local := func(s nldump.Socket) (netip.AddrPort, bool) { return s.Local, true }
+	all, err := nldump.TCPSockets(context.Background(), nldump.Listening, local)
+	if err != nil {
+		return nil, fmt.Errorf("listing TCP listeners: %w", err)
 	}
 	return all, nil
 }

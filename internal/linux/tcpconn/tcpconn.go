@@ -11,6 +11,9 @@ import (
 // Connection is an open TCP connection, as its packets appear on the network.
 type Connection struct {
 	Local, Remote netip.AddrPort
+	// Unanswered is true if a program on this host is opening the connection, and is still waiting for the answer to its
+	// SYN.
+	Unanswered bool
 }
 
 // Socket is a connection that ends in the network namespace of this process.

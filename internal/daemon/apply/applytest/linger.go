@@ -59,6 +59,10 @@ func (h *Host) OpenConnections(at []netip.Addr) ([]tcpconn.Connection, error) {
 
 // The clients of a Host are reachable, and idle.
 
+func (*Host) Listeners() ([]netip.AddrPort, error) { return nil, nil }
+
+func (*Host) Refused() ([]netip.AddrPort, error) { return nil, nil }
+
 func (*Host) LacksRoute(tcpconn.Connection) bool { return false }
 
 func (*Host) ReceivedSegments(relay.Hidden) (uint64, error) { return 0, nil }
