@@ -75,10 +75,10 @@ func (p *lingerPair) translatesToTheVIP() {
 	outgoing := []conversation{{Conn: conn, server: p.router.Name}}
 	testenv.Must(p.T, askAll(outgoing))
 	old := p.clientsOf("one")
+	stop := p.repeat(func() error { return askAll(outgoing) })
 	p.handOver(lingering)
-	for range 3 {
-		testenv.Must(p.T, askAll(outgoing))
-	}
+	testenv.Must(p.T, stop())
+	testenv.Must(p.T, askAll(outgoing))
 	old.finish()
 }
 

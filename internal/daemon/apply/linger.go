@@ -141,7 +141,7 @@ func (a *Applier) setLingerRules(w Work) error {
 		return nil
 	}
 	relayErr := a.setRelays(ctx, w.Lingering.Relays)
-	hiddenErr := a.setHidden(ctx, w.Lingering.Hidden)
+	hiddenErr := a.setHidden(ctx, slices.Concat(w.Lingering.Hidden, w.Lingering.Leaving))
 	err := errors.Join(relayErr, hiddenErr)
 	a.linger.clean = none && err == nil
 	return err
@@ -191,7 +191,7 @@ func (l *lingerState) lacksAny(relays []relay.Relay) bool {
 // hides reports whether the Applier has already set the rules that hide h's VIP from ARP.
 func (l *lingerState) hides(h relay.Hidden) bool {
 	return slices.ContainsFunc(l.hidden, func(other relay.Hidden) bool {
-		return other.Address == h.Address
+		return other.Address == h.Address && !other.Leaving
 	})
 }
 
@@ -211,7 +211,10 @@ func (a *Applier) acceptHidden(ctx context.Context, routing netif.Routing, addre
 	further := slicesx.Filter(addresses, func(h relay.Hidden) bool {
 		return !a.linger.hides(h)
 	})
-	if err := a.setHidden(ctx, slices.Concat(a.linger.hidden, further)); err != nil {
+	stays := func(old relay.Hidden) bool {
+		return !slices.ContainsFunc(further, func(h relay.Hidden) bool { return h.Address == old.Address })
+	}
+	if err := a.setHidden(ctx, slices.Concat(slicesx.Filter(a.linger.hidden, stays), further)); err != nil {
 		return err
 	}
 	a.mayExist.routes = true

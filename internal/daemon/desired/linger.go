@@ -19,6 +19,8 @@ type Lingering struct {
 	Relays []relay.Relay
 	// Hidden lists the VIPs that this node has handed over, but on which it lets its own connections finish.
 	Hidden []relay.Hidden
+	// Leaving lists the VIPs that this node still holds, but is handing over and expects to hide; see relay.Hidden.
+	Leaving []relay.Hidden
 	// Services holds the IPVS services on the Hidden VIPs that stay in the kernel in the meantime.
 	Services map[ipvsctl.ServiceKey]KeptService
 	// Gone lists the VIPs that another node holds, and on which none of this node's connections can continue.
@@ -33,14 +35,15 @@ type KeptService struct {
 	SNAT bool
 }
 
-// HasRules reports whether any VIP is relayed or hidden, which requires nftables rules.
-func (l Lingering) HasRules() bool { return len(l.Relays) > 0 || len(l.Hidden) > 0 }
+// HasRules reports whether any VIP is relayed, hidden or leaving, which requires nftables rules.
+func (l Lingering) HasRules() bool { return len(l.Relays)+len(l.Hidden)+len(l.Leaving) > 0 }
 
 // Equal reports whether two states are equal.
 func (l Lingering) Equal(other Lingering) bool {
 	return slices.Equal(l.Gone, other.Gone) &&
 		maps.Equal(l.Services, other.Services) &&
 		reflect.DeepEqual(l.Relays, other.Relays) &&
+		reflect.DeepEqual(l.Leaving, other.Leaving) &&
 		reflect.DeepEqual(l.Hidden, other.Hidden)
 }
 

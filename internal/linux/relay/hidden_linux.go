@@ -87,6 +87,12 @@ func hiddenTables(all []Hidden, requests requestPolicy, tracks bool) (arp, inet 
 	arp = nft.Table{Family: nftables.TableFamilyARP, Name: HiddenTable}
 	inet = nft.Table{Family: nftables.TableFamilyINet, Name: HiddenTable}
 	for _, h := range all {
+		if tracks && (h.Leaving || h.In != "") {
+			inet.Chains = append(inet.Chains, h.keepForwarded())
+		}
+		if h.Leaving {
+			continue
+		}
 		if h.Address.Is4() {
 			arp.Chains = append(arp.Chains, h.silenceChain(requests))
 		}
@@ -100,7 +106,7 @@ func hiddenTables(all []Hidden, requests requestPolicy, tracks bool) (arp, inet 
 			for _, at := range []place{beforeDNAT, afterDNAT, atInput} {
 				inet.Chains = append(inet.Chains, h.counterAt(at).chain())
 			}
-			inet.Chains = append(inet.Chains, h.resetsChain(tracks))
+			inet.Chains = append(inet.Chains, h.refusalsChain())
 			includeSets(&inet, familyOf(h.Address).refusedSet())
 		}
 	}

@@ -19,34 +19,39 @@ func (f family) refusedSet() nft.Set {
 	return nft.Set{Name: "refused" + f.version, Key: f.endpointType(), Capacity: 1 << 16, Timeout: 5 * time.Second}
 }
 
-// resetsChain returns the chain that looks at the resets which the kernel sends from a hidden VIP:
+// refusalsChain returns the chain that notes when this host refuses a connection from one of its own programs:
 //
 //	oifname lo ip saddr ADDRESS tcp flags == rst|ack tcp sequence 0 add @refused { ip saddr . tcp sport }
-//	ip saddr ADDRESS tcp flags == rst ct state invalid drop
-//
-// The second rule is for a NAT gateway. It sees only one direction of a relayed connection, so conntrack stops
-// translating the segments, and the kernel would reset a connection that the new master is about to forward. The rule is
-// left out unless tracks is true, because it would turn conntrack on.
-func (h Hidden) resetsChain(tracks bool) nft.Chain {
+func (h Hidden) refusalsChain() nft.Chain {
 	f := familyOf(h.Address)
 	onLoopback := meta(expr.MetaKeyOIFNAME, expr.CmpOpEq, interfaceName("lo")...)
 	endpoint := f.loadEndpoint(0, f.sourceAt, sourcePortAt)
-	rules := []nft.Rule{slices.Concat(onLoopback, nft.MatchRefusal(h.Address), endpoint, addTo(f.refusedSet().Name))}
-	if tracks {
-		const rst = 0x04
-		invalid := binary.NativeEndian.AppendUint32(nil, expr.CtStateBitINVALID)
-		rules = append(rules, slices.Concat(
-			nft.MatchIP(h.Address, ipv4.sourceAt, ipv6.sourceAt, tcp),
-			nft.MatchBytes(expr.PayloadBaseTransportHeader, flagsAt, []byte{rst}),
-			nft.HasAnyBit(&expr.Ct{Key: expr.CtKeySTATE, Register: 1}, invalid),
-			verdict(expr.VerdictDrop)))
-	}
+	rule := slices.Concat(onLoopback, nft.MatchRefusal(h.Address), endpoint, addTo(f.refusedSet().Name))
+	return outputChain("refusals-"+chainName(h.Address), rule)
+}
+
+// keepForwarded returns the chain that keeps a NAT gateway from resetting a connection that the new master is about to
+// forward. The gateway sees only one direction of a relayed connection, so conntrack stops translating the segments, and
+// they reach its own TCP stack. The chain turns conntrack on, so it's only for a host that uses it already.
+//
+//	ip saddr ADDRESS tcp flags == rst ct state invalid drop
+func (h Hidden) keepForwarded() nft.Chain {
+	const rst = 0x04
+	invalid := binary.NativeEndian.AppendUint32(nil, expr.CtStateBitINVALID)
+	return outputChain("resets-"+chainName(h.Address), slices.Concat(
+		nft.MatchIP(h.Address, ipv4.sourceAt, ipv6.sourceAt, tcp),
+		nft.MatchBytes(expr.PayloadBaseTransportHeader, flagsAt, []byte{rst}),
+		nft.HasAnyBit(&expr.Ct{Key: expr.CtKeySTATE, Register: 1}, invalid),
+		verdict(expr.VerdictDrop)))
+}
+
+func outputChain(name string, rule nft.Rule) nft.Chain {
 	return nft.Chain{
-		Name:     "resets-" + chainName(h.Address),
+		Name:     name,
 		Type:     nftables.ChainTypeFilter,
 		Hook:     *nftables.ChainHookOutput,
 		Priority: *nftables.ChainPriorityFilter,
-		Rules:    rules,
+		Rules:    []nft.Rule{rule},
 	}
 }
 
