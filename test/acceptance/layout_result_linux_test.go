@@ -24,8 +24,6 @@ type caveat struct {
 // work without a warning.
 var caveats = []caveat{
 	{fits: has(threeEqual), objection: "the same priority as", excuses: nothing},
-	{fits: has(viaPeers), objection: "with peers, this may be a routed network", excuses: nothing},
-	{fits: has(vipOnBare), objection: "the routes and rules of this block leave", excuses: nothing},
 	{fits: translatesBehindFirewall, objection: "the firewall may drop replies of", excuses: nothing},
 	{fits: has(vipOnBare), objection: "can't linger, because eth0 has no IPv4 address", excuses: youngConnections},
 	{fits: hasAll(jobTUN, vipOnSlash32), objection: "tun real servers of web from the VIP", excuses: everything},

@@ -137,7 +137,7 @@ func TestRecipeSendsTrafficFromTheVIP(t *testing.T) {
 	p.first.awaitSource("192.0.2.7:443", "192.0.2.2")
 	p.second.awaitSource("203.0.113.7:443", "192.0.2.3")
 
-	// Despite the warning about linger, a remote client keeps its connection to the old master.
+	// Although the route leaves with the VIP, a remote client keeps its connection to the old master.
 	go testenv.ServeEcho(p.first.Listen(":7000"))
 	conn, err := p.hosts["remote"].Dial(net.Dialer{Timeout: testenv.Patience}, "tcp", "192.0.2.100:7000")
 	testenv.Must(t, err)

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"time"
 )
 
 const lingerBlock = `[[vrrp]]
@@ -57,19 +56,6 @@ func TestMaxPauseInPartOfAGroupCausesWarning(t *testing.T) {
 		c := loadText(t, lingerBlock+keys+inner+rest, testHost())
 		if warns := strings.Contains(fmt.Sprint(c.Warnings), `"inner" moves with this block`); warns != want {
 			t.Errorf("with %q, the warnings are %v", rest, c.Warnings)
-		}
-	}
-}
-
-func TestLingerThatMightNotWorkCausesWarning(t *testing.T) {
-	tests := map[string]string{
-		`peers = ["192.0.2.1", "192.0.2.2"]`:                    "one Ethernet segment",
-		`rules = ["from 192.0.2.100 lookup 100 priority 1000"]`: "leave with the addresses",
-	}
-	for keys, want := range tests {
-		c := loadText(t, lingerBlock+"linger = \"10s\"\n"+keys, testHost())
-		if c.VRRP[0].Linger != 10*time.Second || !strings.Contains(c.Warnings.Error(), want) {
-			t.Errorf("%s: linger %v, warnings: %v", keys, c.VRRP[0].Linger, c.Warnings)
 		}
 	}
 }
