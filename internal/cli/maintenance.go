@@ -57,7 +57,7 @@ reboots. It won't take over, even if the other node fails, until you run haldir 
 off or the time in --for is up.
 
 haldir refuses if no other node can take over, or if clients would be worse off there. If
-you've set linger, the command waits for open TCP connections to finish.` + maintenanceHelp,
+linger is on, the command waits for open TCP connections to finish.` + maintenanceHelp,
 		Example: `  haldir maintenance on --reason "new kernel"
   haldir maintenance on --for 2h
   haldir maintenance on lvs2  # the other node`,

@@ -92,6 +92,7 @@ var kernelFaults = []fault{
 		mode: "dr",
 		make: func(w *ward) {
 			w.cfg.VRRP[0].Linger = time.Minute
+			w.cfg.VRRP[0].LingerDerived = false
 			w.keepOnlyModules(slices.Concat(lingerModules, []string{"ip_vs", "ip_vs_wlc", "nft_ct", "nft_dup_ipv6"})...)
 		},
 		want:     []string{"module-missing"},

@@ -111,10 +111,10 @@ func (r *requirements) addRouter(v config.VRRP, hasServices bool) {
 	if len(v.Units) > 0 {
 		r.need("units of "+v.Name, ruleModules...)
 	}
-	if v.Linger > 0 {
+	if v.RequiresLinger() {
 		r.need("linger of "+v.Name, lingerModules...)
 	}
-	if v.Linger > 0 && hasServices {
+	if v.RequiresLinger() && hasServices {
 		has6 := slices.ContainsFunc(v.Addresses, func(p netip.Prefix) bool { return p.Addr().Is6() })
 		unused := func(module string) bool { return module == "nft_dup_ipv6" && !has6 } // a kernel may lack IPv6
 		r.need("linger of "+v.Name, slices.DeleteFunc(slices.Clone(ipvsLingerModules), unused)...)

@@ -150,6 +150,7 @@ func timersOf(cfg *config.Config, elections []simulate.Outcome) Timers {
 	lacksSync := stateful && cfg.Sync == nil
 	timers.Forgets = len(cfg.Services) == 0 || lacksSync
 	timers.Linger = lingerOf(cfg)
+	timers.MayLinger = slices.ContainsFunc(cfg.VRRP, func(v config.VRRP) bool { return v.LingerDerived })
 	return timers
 }
 

@@ -55,9 +55,7 @@ func (s Spec) Configuration() string {
 	fmt.Fprintf(&b, "priority  = { %s }\n", strings.Join(priorities, ", "))
 	fmt.Fprintf(&b, "interval  = %q\n", s.Lab.Interval)
 	fmt.Fprintf(&b, "preempt   = %v\n", s.Lab.Preempt)
-	if s.Lab.Linger > 0 {
-		fmt.Fprintf(&b, "linger    = %q\n", s.Lab.Linger)
-	}
+	fmt.Fprintf(&b, "linger    = %q\n", s.Lab.Linger)
 	if s.Lab.MaxPause > 0 {
 		fmt.Fprintf(&b, "max_pause = %q\n", s.Lab.MaxPause)
 	}

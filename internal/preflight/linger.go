@@ -11,13 +11,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/relay"
 )
 
-// LacksLinger returns an error if one of this node's virtual routers uses linger and the kernel doesn't support it. try
+// LacksLinger returns an error if one of this node's virtual routers requires linger and the kernel lacks it. try
 // tests the kernel, as relay.Try does. Without the privileges for that test, LacksLinger returns a warning instead. It
 // also only warns in an unprivileged container that can't linger, because haldir must still start there after the
 // container's host has been updated.
 func LacksLinger(cfg *config.Config, try func() error) (errs, warnings config.Diagnostics) {
 	i := slices.IndexFunc(cfg.VRRP, func(v config.VRRP) bool {
-		return v.RunsHere() && v.Linger > 0
+		return v.RunsHere() && v.RequiresLinger()
 	})
 	if i < 0 {
 		return nil, nil

@@ -20,7 +20,7 @@ func kernelFeatures(cfg *config.Config) []string {
 	if hasSNAT(cfg) {
 		features = append(features, "source NAT")
 	}
-	if slices.ContainsFunc(cfg.VRRP, func(v config.VRRP) bool { return v.RunsHere() && v.Linger > 0 }) {
+	if slices.ContainsFunc(cfg.VRRP, func(v config.VRRP) bool { return v.RunsHere() && v.RequiresLinger() }) {
 		features = append(features, "linger")
 	}
 	if len(features) == 0 {

@@ -30,6 +30,7 @@ func TestLingerInOrdinarySetups(t *testing.T) {
 		"maintenance":                     (*lingerPair).entersMaintenance,
 		"time is over":                    (*lingerPair).runsOutOfTime,
 		"successor without linger":        (*lingerPair).hasUnableSuccessor,
+		"by default":                      (*lingerPair).lingersByDefault,
 		"without the key":                 (*lingerPair).hasNoLinger,
 	})
 }
@@ -97,6 +98,15 @@ func (p *lingerPair) failsBack() {
 	p.one.startTalker(anyAddress)
 	p.two.startTalker(anyAddress)
 	p.start(longLinger, longLinger)
+	p.thereAndBack("one", "two")
+}
+
+func (p *lingerPair) lingersByDefault() {
+	p.one.startTalker(anyAddress)
+	p.two.startTalker(anyAddress)
+	tracker := fmt.Sprintf("track = [{ check = { port = %d } }]", talkPort)
+	p.start(tracker, tracker)
+	p.one.awaitVerdict("OK")
 	p.thereAndBack("one", "two")
 }
 

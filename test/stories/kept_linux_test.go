@@ -45,15 +45,17 @@ func newKeeping(t *testing.T, setup keepingSetup) keeping {
 
 	spec.Lab.Interval = 300 * time.Millisecond
 	spec.Lab.VMAC = setup.vmac
+	linger, err := time.ParseDuration(setup.linger)
+	testenv.Must(t, err)
+	spec.Lab.Linger = linger
 	// Without generated services, the [[vrrp]] block is the last one.
-	spec.Lab.Extra = fmt.Sprintf(`linger = %q
-[[service]]
+	spec.Lab.Extra = fmt.Sprintf(`[[service]]
 name = "kept"
-listen = ["192.0.2.100:%d", "[2001:db8:0:1::100]:%[2]d"]
+listen = ["192.0.2.100:%d", "[2001:db8:0:1::100]:%[1]d"]
 forward = %q
 scheduler = "rr"
 %s
-`, setup.linger, keptPort, setup.forward, setup.service)
+`, keptPort, setup.forward, setup.service)
 	if setup.maxPause > 0 {
 		spec.Lab.Extra = fmt.Sprintf("max_pause = %q\n", setup.maxPause) + spec.Lab.Extra
 	}

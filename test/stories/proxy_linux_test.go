@@ -10,6 +10,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/lab"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -69,7 +70,7 @@ func newProxyPair(t *testing.T) *proxyPair {
 	testenv.Program(t, "nginx", "nginx")
 	testenv.Program(t, "curl", "curl")
 	spec := forSlowMachine(lab.DefaultSpec(lab.ForwardNone))
-	spec.Lab.Extra = `linger = "1m"`
+	spec.Lab.Linger = time.Minute
 	c := newCluster(t, spec, lab.Options{Haldir: haldirBinary(t)})
 	p := &proxyPair{
 		pair:    &pair{Cluster: c, t: t, d1: c.Node("d1"), d2: c.Node("d2")},

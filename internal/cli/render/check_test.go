@@ -86,7 +86,7 @@ func TestTrackerEffectAllowsForKeepIfAllDown(t *testing.T) {
 
 func TestLingerIsRecommendedOnlyWhereItCanWork(t *testing.T) {
 	for _, mayLinger := range []bool{true, false} {
-		text := checkTextOn(t, "lvs1", edgeBlock+"track = [{ check = { port = 80 } }]", mayLinger)
+		text := checkTextOn(t, "lvs1", edgeBlock+"track = [{ process = 'haproxy' }]", mayLinger)
 		if strings.Contains(text, "linger") != mayLinger {
 			t.Errorf("with mayLinger %v:\n%s", mayLinger, text)
 		}
@@ -100,16 +100,17 @@ func TestAdviceNamesOnlyKeysThatHelp(t *testing.T) {
 		all     = "linger preempt_delay keep_if_all_down"
 	)
 	tests := map[string]struct{ text, want string }{
-		"a proxy":         {proxy, all},
-		"both families":   {strings.Replace(proxy, "/24'", "/24', '2001:db8::1/64'", 1), all},
+		"a proxy":         {proxy, "preempt_delay keep_if_all_down"},
+		"both families":   {strings.Replace(proxy, "/24'", "/24', '2001:db8::1/64'", 1), "preempt_delay keep_if_all_down"},
+		"a process":       {edgeBlock + "track = [{ process = 'haproxy' }]", all},
 		"the quick start": {proxy + "linger = '30s'\npreempt_delay = '30s'\nkeep_if_all_down = true", ""},
 		"a gateway":       {edgeBlock, "preempt_delay"},
-		"a service":       {edgeBlock + service, "linger preempt_delay"},
+		"a service":       {edgeBlock + service, "preempt_delay"},
 		"with the sync":   {edgeBlock + service + "[connection_sync]\ninterface = 'eth0'\nid = 1", "preempt_delay"},
 		"a name server":   {edgeBlock + "track = [{ check = { type = 'dns', port = 53 } }]", "preempt_delay keep_if_all_down"},
 		"peers":           {proxy + "peers = ['192.0.2.1', '192.0.2.2']", "preempt_delay keep_if_all_down"},
 		"units":           {proxy + "units = ['a.service']", "preempt_delay keep_if_all_down"},
-		"no preemption":   {proxy + "preempt = false", "linger keep_if_all_down"},
+		"no preemption":   {proxy + "preempt = false", "keep_if_all_down"},
 		"an owner":        {strings.Replace(edgeBlock, "150", "255", 1), ""},
 		"a weight":        {edgeBlock + "track = [{ process = 'haproxy', weight = -60 }]", "linger"},
 		"a leader":        {edgeBlock + "track = [{ check = { port = 8008 }, leader = true }]", ""},

@@ -241,7 +241,7 @@ func TestHostThatCannotLingerGetsNeitherSetting(t *testing.T) {
 	h := testHost(haproxy)
 	h.NoLinger = errors.New("this kernel lacks a module")
 	p := choose(t, "192.0.2.100 web2", h)
-	if v := loadText(t, p.Config(), "web1").VRRP[0]; v.Linger != 0 || v.MaxPause != 0 || len(v.Track) == 0 {
+	if v := loadText(t, p.Config(), "web1").VRRP[0]; v.RequiresLinger() || v.MaxPause != 0 || len(v.Track) == 0 {
 		t.Errorf("got\n%s", p.Config())
 	}
 	if !strings.Contains(p.Choices(), "can't linger: this kernel lacks a module") {

@@ -288,14 +288,23 @@ var vrrpKeys = newSection("[[vrrp]]",
 	key{
 		name:   "linger",
 		kind:   span{high: time.Minute},
-		preset: `"0s"`,
 		sample: `"30s"`,
-		traits: omitEmpty | omitPreset | addedLater,
+		traits: omitEmpty | addedLater,
 		ptr:    ptrOf(func(v *config.VRRP) *time.Duration { return &v.Linger }),
+		// The digest covers the config as written, so that releases with different defaults agree on it.
+		value: valueOf(func(v *config.VRRP) any {
+			if !v.RequiresLinger() {
+				return ""
+			}
+			return canonicalValue(span{}, &v.Linger)
+		}),
+		parts: valueOf(func(v *config.VRRP) any { return markDefault(v.Linger.String(), v.LingerDerived) }),
 		help: "How long the old master keeps serving its open TCP connections after a handover, while new " +
-			"connections go to the new master. Set it so that planned work doesn't cut off clients (see " +
+			"connections go to the new master, so that planned work doesn't cut off clients (see " +
 			"docs/connections.md). The nodes must be on the same Ethernet segment, and you can't combine it with " +
-			"`units`, `move` or a `leader` tracker.",
+			"`units`, `move` or a `leader` tracker. " +
+			"Default: `\"30s\"` for a plain proxy or LVS pair (see docs/reference/linger.md), otherwise `\"0s\"`, " +
+			"which turns it off.",
 	},
 	key{
 		name:   "max_pause",

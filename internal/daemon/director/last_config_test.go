@@ -130,6 +130,7 @@ func TestRestartedDirectorKeepsSecrets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		password := filepath.Join(t.TempDir(), "password")
 		authenticated := fmt.Sprintf("version = 2\nauthentication = { file = %q }\nrouter_id", password)
+		authenticated = "linger = '0s'\n" + authenticated // or each restart would take 30 s of the time to confirm
 		withPassword := strings.Replace(configText(51, 1), "router_id", authenticated, 1)
 		n := startAlone(t, func(n *testNode) {
 			n.path = filepath.Join(t.TempDir(), "haldir.toml")

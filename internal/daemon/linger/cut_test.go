@@ -87,7 +87,7 @@ func TestCutIsUnknownBesideANodeWithoutMessages(t *testing.T) {
 	v := p.old.view
 	v.Peers = nil
 	given := p.old.Cut(v, &v.Routers[0], Open{Balanced: map[string]int{"web": 3}})
-	taken := CutElsewhere(v, v.Routers[0])
+	taken := State{}.CutElsewhere(v, v.Routers[0])
 	if given.Uncounted == "" || taken.Uncounted == "" {
 		t.Errorf("a failover reports %+v, and a failback %+v", given, taken)
 	}
@@ -108,7 +108,7 @@ func TestFailbackRecommendsALingerOnlyIfItWouldHelp(t *testing.T) {
 	}
 	for name, test := range tests {
 		v := newDirectors(t, test.changes...).successor.view
-		if got := CutElsewhere(v, v.Routers[0]); got != test.want {
+		if got := (State{}).CutElsewhere(v, v.Routers[0]); got != test.want {
 			t.Errorf("%s: %+v, want %+v", name, got, test.want)
 		}
 	}
