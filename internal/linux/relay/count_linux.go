@@ -54,7 +54,8 @@ func (c counterChain) chain() nft.Chain {
 }
 
 func (c counterChain) read() (uint64, error) {
-	packets, err := readCounters(nft.ChainID{Family: nftables.TableFamilyINet, Table: HiddenTable, Name: chainName(c)}, 1)
+	chain := nft.ChainID{Family: nftables.TableFamilyINet, Table: HiddenTable, Name: chainName(c)}
+	packets, err := readCounters(chain, 1)
 	return packets[0], err
 }
 

@@ -31,8 +31,8 @@ func (h Hidden) refusalsChain() nft.Chain {
 }
 
 // keepForwarded returns the chain that keeps a NAT gateway from resetting a connection that the new master is about to
-// forward. The gateway sees only one direction of a relayed connection, so conntrack stops translating the segments, and
-// they reach its own TCP stack. The chain turns conntrack on, so it's only for a host that uses it already.
+// forward. The gateway sees only one direction of a relayed connection, so conntrack stops translating the segments,
+// and they reach its own TCP stack. The chain turns conntrack on, so it's only for a host that uses it already.
 //
 //	ip saddr ADDRESS tcp flags == rst ct state invalid drop
 func (h Hidden) keepForwarded() nft.Chain {
