@@ -99,9 +99,10 @@ func TestAdviceNamesOnlyKeysThatHelp(t *testing.T) {
 		service = "[[service]]\nname = 'web'\nlisten = ['192.0.2.100:80']\nreal = [{ address = '192.0.2.11' }]\n"
 		all     = "linger preempt_delay keep_if_all_down"
 	)
+	dualStack := strings.Replace(proxy, "/24'", "/24', '2001:db8::1/64'", 1)
 	tests := map[string]struct{ text, want string }{
 		"a proxy":         {proxy, "preempt_delay keep_if_all_down"},
-		"both families":   {strings.Replace(proxy, "/24'", "/24', '2001:db8::1/64'", 1), "preempt_delay keep_if_all_down"},
+		"both families":   {dualStack, "preempt_delay keep_if_all_down"},
 		"a process":       {edgeBlock + "track = [{ process = 'haproxy' }]", all},
 		"the quick start": {proxy + "linger = '30s'\npreempt_delay = '30s'\nkeep_if_all_down = true", ""},
 		"a gateway":       {edgeBlock, "preempt_delay"},
