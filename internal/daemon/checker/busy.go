@@ -23,18 +23,28 @@ var turnedAway = []healthcheck.Reason{healthcheck.ReasonTimeout, healthcheck.Rea
 // It only concerns itself with a port whose tracker accepts any HTTP response, because all that such a tracker asks is
 // whether the server hangs. The kernel can answer that too.
 type busyServers struct {
-	// isBusy is readBusy outside tests. It can be slow, so it runs in the background after a check has failed, and its
-	// result applies to the next ones.
-	isBusy func(netip.AddrPort) bool
+	// examine is examineServer outside tests. It can be slow, so it runs in the background after a check has failed, and
+	// its result applies to the next ones.
+	examine func(at netip.AddrPort, timedOut bool) diagnosis
 
 	mu      sync.Mutex
 	servers map[netip.AddrPort]busyServer
 }
 
 type busyServer struct {
-	reading bool
-	until   time.Time // when the evidence that it's busy expires
+	reading   bool
+	diagnosis diagnosis
+	until     time.Time // when the diagnosis expires
 }
+
+// diagnosis is why a server doesn't answer, according to the kernel.
+type diagnosis int
+
+const (
+	unclear diagnosis = iota
+	busy
+	hung
+)
 
 // review turns the failure of a tracker into a pass if its server is known to be busy. That includes a plain check of
 // the same port, because our own requests can fill the accept queue.
@@ -49,28 +59,27 @@ func (b *busyServers) review(now time.Time, t healthcheck.Target, failure health
 	defer b.mu.Unlock()
 	server := b.servers[t.Address]
 	if asksForLife && !server.reading {
-		b.servers[t.Address] = busyServer{reading: true, until: server.until}
+		server.reading = true
+		b.servers[t.Address] = server
 		nextResult := now.Add(t.Every + t.Timeout)
-		go b.read(t.Address, nextResult)
+		go b.read(t.Address, failure.Reason == healthcheck.ReasonTimeout, nextResult)
 	}
-	if (asksForLife || onlyConnects) && now.Before(server.until) {
-		return healthcheck.Result{
-			Outcome: healthcheck.Pass,
-			Reason:  healthcheck.ReasonConnected,
-			Detail:  "the server is busy with other clients",
-		}
+	switch {
+	case !now.Before(server.until):
+	case server.diagnosis == busy && (asksForLife || onlyConnects):
+		const detail = "the server is busy with other clients"
+		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonConnected, Detail: detail}
+	case server.diagnosis == hung && asksForLife:
+		failure.Reason = healthcheck.ReasonHangs // a timeout could be taken for a load spike
 	}
 	return failure
 }
 
-func (b *busyServers) read(at netip.AddrPort, until time.Time) {
-	busy := b.isBusy(at)
+func (b *busyServers) read(at netip.AddrPort, timedOut bool, until time.Time) {
+	found := b.examine(at, timedOut)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	delete(b.servers, at)
-	if busy {
-		b.servers[at] = busyServer{until: until}
-	}
+	b.servers[at] = busyServer{diagnosis: found, until: until}
 }
 
 // acceptsAnyResponse reports whether a target is an HTTP check that no response can fail.
@@ -81,12 +90,15 @@ func acceptsAnyResponse(t healthcheck.Target) bool {
 	return isHTTP && t.Options.Decode(&options) == nil && reflect.DeepEqual(options.Expect, anything)
 }
 
-// readBusy reports whether the kernel shows that the server at an address has clients and isn't hung.
-func readBusy(ctx context.Context, at netip.AddrPort) bool {
+// examineServer asks the kernel about the server at an address, which has just turned a check away or let it time out.
+func examineServer(ctx context.Context, at netip.AddrPort, timedOut bool) diagnosis {
 	queues, err := tcpconn.ReadQueues(ctx)
 	listener, listens := queues.ListenerOf(at)
-	if err != nil || !listens {
-		return false
+	// A server that accepts a connection and then doesn't answer isn't at its limit. Or it's docker-proxy, and we can't
+	// see the container behind it.
+	accepted := timedOut && queues[listener] == 0
+	if err != nil || !listens || accepted {
+		return unclear
 	}
 	loads, err := queues.ReadLoads(ctx)
 	// If we can't see the server's processes, another server's clients mustn't excuse it.
@@ -94,5 +106,13 @@ func readBusy(ctx context.Context, at netip.AddrPort) bool {
 	if !listener.Addr.IsValid() {
 		alone.Listens[0] = netip.AddrPortFrom(netip.IPv6Unspecified(), at.Port())
 	}
-	return err == nil && !signs.Of(listener, loads, append(facts.ListeningProcesses(), alone), signs.LongWait).Hangs()
+	switch {
+	case err != nil:
+		return unclear
+	case !signs.Of(listener, loads, append(facts.ListeningProcesses(), alone), signs.LongWait).Hangs():
+		return busy
+	case timedOut:
+		return hung
+	}
+	return unclear
 }

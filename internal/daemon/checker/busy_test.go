@@ -24,27 +24,29 @@ func TestOnlyChecksForLifeExcuseABusyServer(t *testing.T) {
 		first, second healthcheck.Target
 		reason        healthcheck.Reason
 		after         time.Duration
-		busy, excused bool
+		found         diagnosis
+		want          healthcheck.Reason
 	}{
-		"a busy server":        {life, life, timeout, time.Second, true, true},
-		"its port":             {life, port, timeout, time.Second, true, true},
-		"a hung server":        {life, life, timeout, time.Second, false, false},
-		"a closed port":        {life, life, healthcheck.ReasonRefused, time.Second, true, false},
-		"old evidence":         {life, life, timeout, time.Minute, true, false},
-		"a health page":        {life, page, timeout, time.Second, true, false},
-		"a port check alone":   {port, port, timeout, time.Second, true, false},
-		"another host's check": {remote, remote, timeout, time.Second, true, false},
+		"a busy server":        {life, life, timeout, time.Second, busy, healthcheck.ReasonConnected},
+		"its port":             {life, port, timeout, time.Second, busy, healthcheck.ReasonConnected},
+		"a hung server":        {life, life, timeout, time.Second, hung, healthcheck.ReasonHangs},
+		"a closed port":        {life, life, healthcheck.ReasonRefused, time.Second, busy, healthcheck.ReasonRefused},
+		"old evidence":         {life, life, timeout, time.Minute, busy, timeout},
+		"a health page":        {life, page, timeout, time.Second, busy, timeout},
+		"a port check alone":   {port, port, timeout, time.Second, busy, timeout},
+		"another host's check": {remote, remote, timeout, time.Second, busy, timeout},
 	}
 	for name, test := range tests {
 		synctest.Test(t, func(t *testing.T) {
-			b := &busyServers{isBusy: func(netip.AddrPort) bool { return test.busy }, servers: map[netip.AddrPort]busyServer{}}
+			examine := func(netip.AddrPort, bool) diagnosis { return test.found }
+			b := &busyServers{examine: examine, servers: map[netip.AddrPort]busyServer{}}
 			failure := healthcheck.Result{Outcome: healthcheck.Fail, Reason: test.reason}
 			if got := b.review(time.Now(), test.first, failure); got != failure {
 				t.Errorf("%s: without evidence, got %+v", name, got)
 			}
 			synctest.Wait()
 			got := b.review(time.Now().Add(test.after), test.second, failure)
-			if (got.Outcome == healthcheck.Pass) != test.excused {
+			if got.Reason != test.want || (got.Outcome == healthcheck.Pass) != (test.want == healthcheck.ReasonConnected) {
 				t.Errorf("%s: got %+v", name, got)
 			}
 		})

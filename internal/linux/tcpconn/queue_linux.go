@@ -62,7 +62,7 @@ type Load struct {
 	// clients is still connected or has sent data, which sets it apart from a port scan.
 	Waiting map[netip.Addr]bool
 
-	// Accepted is the number of connections that the server has accepted and not yet closed.
+	// Accepted is the number of connections that the server has accepted and not yet closed, except on loopback.
 	Accepted int
 	// Idle is how long ago the server last sent data on one of them, or was done reading what it had received.
 	Idle time.Duration
@@ -99,6 +99,9 @@ func (l *Load) add(s nldump.Socket) {
 			l.Oldest = Connection{Local: s.Local, Remote: s.Remote}
 			l.Waited = s.SinceSent
 		}
+		return
+	}
+	if s.Local.Addr().IsLoopback() { // a tracker's own connection says nothing about how clients are doing
 		return
 	}
 	l.Accepted++

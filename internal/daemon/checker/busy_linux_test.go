@@ -1,0 +1,40 @@
+package checker
+
+import (
+	"net"
+	"net/netip"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+func TestServerIsOnlyBusyWithOtherClientsAndAQueue(t *testing.T) {
+	node := testenv.NewNetns(t)
+	node.Batch("ip -batch -", "link set lo up", "address add 192.0.2.100/32 dev lo")
+	node.Do(t, func() {
+		listener, err := net.Listen("tcp4", ":80")
+		testenv.Must(t, err)
+		t.Cleanup(func() { _ = listener.Close() })
+		connect := func(to string, accept bool) {
+			conn, err := net.Dial("tcp", to)
+			testenv.Must(t, err)
+			t.Cleanup(func() { _ = conn.Close() })
+			if accept {
+				accepted, err := listener.Accept()
+				testenv.Must(t, err)
+				t.Cleanup(func() { _ = accepted.Close() })
+			}
+		}
+		expect := func(situation string, want diagnosis) {
+			if got := examineServer(t.Context(), netip.MustParseAddrPort("127.0.0.1:80"), true); got != want {
+				t.Errorf("%s, the diagnosis is %d, want %d", situation, got, want)
+			}
+		}
+		connect("127.0.0.1:80", true)
+		expect("if it accepts the check, as docker-proxy does", unclear)
+		connect("192.0.2.100:80", false)
+		expect("if it only has the check's connection", hung)
+		connect("127.0.0.1:80", true) // accepts the client
+		expect("with a client", busy)
+	})
+}
