@@ -57,12 +57,15 @@ type LackRecord struct {
 	ended    time.Time // when the last lack stopped counting; zero if none has
 }
 
-// See records what a host lacks now. The argument patience is how long a lack has to last before it counts.
-func (r *LackRecord) See(now time.Time, found Lack, patience time.Duration) {
+// Patience is how long a lack has to last before it counts, and how long it then has to be gone before it stops.
+type Patience struct{ Begin, End time.Duration }
+
+// See records what a host lacks now.
+func (r *LackRecord) See(now time.Time, found Lack, patience Patience) {
 	before := r.debounce.Status()
 	r.Lack = found
 	r.latest = cmp.Or(found.What, r.latest)
-	r.debounce.DownDelay = patience
+	r.debounce.DownDelay = patience.Begin
 	healthy := found.What == ""
 	r.debounce.See(now, healthy)
 
@@ -76,7 +79,7 @@ func (r *LackRecord) See(now time.Time, found Lack, patience time.Duration) {
 	case begins && flaps:
 		r.debounce.UpDelay = flapTime
 	case begins:
-		r.debounce.UpDelay = patience
+		r.debounce.UpDelay = patience.End
 	}
 }
 

@@ -19,11 +19,14 @@ import (
 const (
 	// routeEvery is the delay between two lookups of the default routes, and lostRouteEvery replaces it while one is
 	// gone. We poll because a host with a full Internet routing table sees thousands of route changes a second.
-	routeEvery     = 4 * time.Second
+	routeEvery     = 2 * time.Second
 	lostRouteEvery = time.Second / 2
 	// routeTimeout is how long a default route has to be gone before this node gives way. A DHCP client or a network
 	// manager that reloads its config may remove the route for a few seconds.
 	routeTimeout = 8 * time.Second
+	// masterLead is how much later a master gives way, and how much sooner it recovers, than a backup. If both lose
+	// the route, or get it back, the VIP would otherwise move to whichever node notices last, or first.
+	masterLead = routeEvery + time.Second
 	// followTimeout is how long after this node has given up a VIP a route that follows the VIP may disappear. It
 	// covers the longest linger.
 	followTimeout = 2 * time.Minute
@@ -70,6 +73,14 @@ func (d *Director) watchDefaultRoutes(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// routePatience returns how long a lost default route is ignored, and how long it still counts once it's back.
+func routePatience(master bool) track.Patience {
+	if master {
+		return track.Patience{Begin: routeTimeout + masterLead}
+	}
+	return track.Patience{Begin: routeTimeout, End: masterLead}
 }
 
 // isLost reports whether this host had the route and no longer does.

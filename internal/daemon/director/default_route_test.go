@@ -34,7 +34,7 @@ func routedPair(t *testing.T, ifname string, change func(*config.VRRP)) (p *pair
 }
 
 // routeLoss is how long it takes at most for a lost default route to move the VIP.
-const routeLoss = routeEvery + routeTimeout + election
+const routeLoss = routeEvery + routeTimeout + masterLead + election
 
 func TestMasterThatLosesItsDefaultRouteGivesWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -126,4 +126,27 @@ func TestBackupWithoutADefaultRouteStillReplacesADeadProxy(t *testing.T) {
 		p.wantOnlyMaster("without the proxy of lvs1", "lvs2")
 		p.wantStableRoles("afterwards")
 	})
+}
+
+func TestDefaultRouteThatBothNodesLoseMovesNothing(t *testing.T) {
+	for _, first := range []string{"lvs1", "lvs2"} {
+		synctest.Test(t, func(t *testing.T) {
+			p, one, two := routedPair(t, "eth0", nil)
+			defer p.end()
+			order := []*testNode{one, two}
+			if first == "lvs2" {
+				order = []*testNode{two, one}
+			}
+			_, before := one.role()
+			for _, ifname := range []string{"", "eth0"} {
+				order[0].setDefaultRoute(ifname)
+				settle(routeEvery)
+				order[1].setDefaultRoute(ifname)
+				settle(2 * time.Minute)
+				if state, since := one.role(); !since.Equal(before) {
+					t.Fatalf("with the route through %q on %s first, lvs1 has become %v", ifname, first, state)
+				}
+			}
+		})
+	}
 }
