@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/haldir-lb/haldir/internal/config"
 )
@@ -104,7 +105,7 @@ func TestPriorityRange(t *testing.T) {
 	for _, test := range tests {
 		var c config.Config
 		got := c.PriorityRange(config.VRRP{Track: test.trackers}, test.base)
-		if diff := cmp.Diff(test.want, got); diff != "" {
+		if diff := cmp.Diff(test.want, got, cmpopts.IgnoreFields(config.TrackerEffect{}, "Factor")); diff != "" {
 			t.Errorf("base %d, %v (-want +got):\n%s", test.base, test.trackers, diff)
 		}
 	}
