@@ -135,6 +135,8 @@ type ReconfigureRequest struct {
 	Confirm Milliseconds `json:"confirm_ms,omitempty"`
 	// Pair applies this node's config files on all nodes with the same pair key.
 	Pair bool `json:"pair,omitempty"`
+	// Force applies a change even if a working service would fall below its quorum.
+	Force bool `json:"force,omitempty"`
 	// Change contains files that replace this node's config files. Only another node with the same pair key can apply a
 	// change. Other clients can send one only for a dry run.
 	Change *Change `json:"change,omitempty"`
@@ -145,6 +147,12 @@ const (
 	MinConfirm = time.Second
 	MaxConfirm = 24 * time.Hour
 )
+
+// ConfirmRequest asks to keep the last config change.
+type ConfirmRequest struct {
+	// Force keeps the change even if it may have caused an outage.
+	Force bool `json:"force,omitempty"`
+}
 
 // ConfirmResult is the result of a confirmation.
 type ConfirmResult struct {
@@ -172,8 +180,8 @@ func (c *Client) Reconfigure(ctx context.Context, request ReconfigureRequest) (R
 }
 
 // Confirm keeps the last config change.
-func (c *Client) Confirm(ctx context.Context) (ConfirmResult, error) {
-	return post[ConfirmResult](ctx, c, "confirm", nil)
+func (c *Client) Confirm(ctx context.Context, request ConfirmRequest) (ConfirmResult, error) {
+	return call[ConfirmResult](ctx, c, HandoverBound, http.MethodPost, "confirm", request)
 }
 
 // ZeroRequest asks for a reset of the kernel's counters.

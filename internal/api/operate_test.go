@@ -34,7 +34,7 @@ func (o operator) Reconfigure(_ context.Context, r ReconfigureRequest) (ReloadRe
 	return ReloadResult{Applied: r.Previous, Changes: []string{r.Confirm.Duration().String()}}, o.err
 }
 
-func (o operator) Confirm(context.Context) (ConfirmResult, error) {
+func (o operator) Confirm(context.Context, ConfirmRequest) (ConfirmResult, error) {
 	return ConfirmResult{Until: time.Unix(7, 0).UTC()}, o.err
 }
 
@@ -85,7 +85,7 @@ func TestOperatorRequestsArriveAsTheyAre(t *testing.T) {
 	reloaded, err := client.Reconfigure(t.Context(), rollback)
 	check(reloaded, err, ReloadResult{Applied: true, Changes: []string{"2m0s"}})
 
-	confirmed, err := client.Confirm(t.Context())
+	confirmed, err := client.Confirm(t.Context(), ConfirmRequest{})
 	check(confirmed, err, ConfirmResult{Until: time.Unix(7, 0).UTC()})
 
 	order := Order{Service: "web", Real: "192.0.2.11", Action: "weight", Weight: 7}

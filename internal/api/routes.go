@@ -58,7 +58,7 @@ func routes(backend Backend, log *slog.Logger) http.Handler {
 	a.register("GET /"+Version+"/status", requestTimeout, withoutBody(backend.Status))
 	a.register("POST /"+Version+"/reload", requestTimeout, withoutBody(backend.Reload))
 	a.register("POST /"+Version+"/reconfigure", HandoverBound, withBody(maxExchange, backend.Reconfigure))
-	a.register("POST /"+Version+"/confirm", requestTimeout, withoutBody(backend.Confirm))
+	a.register("POST /"+Version+"/confirm", HandoverBound, withOptionalBody(maxRequest, backend.Confirm))
 	a.register("POST /"+Version+"/failover", HandoverBound, withBody(maxRequest, backend.Failover))
 	a.register("POST /"+Version+"/failback", HandoverBound, withoutBody(backend.Failback))
 	a.register("POST /"+Version+"/maintenance", HandoverBound, withBody(maxRequest, backend.Maintenance))
@@ -108,6 +108,18 @@ func isPrivileged(user string) bool {
 // withoutBody handles a request without parameters.
 func withoutBody[Result any](do func(context.Context) (Result, error)) endpoint {
 	return func(ctx context.Context, _ *http.Request) (any, error) { return do(ctx) }
+}
+
+// withOptionalBody is like withBody, but treats a request without a body as the zero Request.
+func withOptionalBody[Request, Result any](limit int64, do func(context.Context, Request) (Result, error)) endpoint {
+	decode := withBody(limit, do)
+	return func(ctx context.Context, r *http.Request) (any, error) {
+		if r.ContentLength == 0 {
+			var request Request
+			return do(ctx, request)
+		}
+		return decode(ctx, r)
+	}
 }
 
 // withBody decodes a request body of at most limit bytes, and passes it to a method of the backend.

@@ -28,7 +28,7 @@ type Backend interface {
 	// Reconfigure is Reload with options.
 	Reconfigure(ctx context.Context, request ReconfigureRequest) (ReloadResult, error)
 	// Confirm keeps a change that would otherwise be undone.
-	Confirm(ctx context.Context) (ConfirmResult, error)
+	Confirm(ctx context.Context, request ConfirmRequest) (ConfirmResult, error)
 	// Failover hands over without losing a packet, and waits until that is done. If no other node takes over, the
 	// reason is reported in the result, not as an error.
 	Failover(ctx context.Context, request FailoverRequest) (FailoverResult, error)

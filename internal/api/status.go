@@ -124,6 +124,9 @@ type ReloadResult struct {
 	Changes []string `json:"changes,omitempty"`
 	// Losses describes what clients lose by these changes.
 	Losses []string `json:"losses,omitempty"`
+	// BelowQuorum names the working services that would fall below their quorum, so that the change needs force. Only a
+	// dry run sets it.
+	BelowQuorum []string `json:"below_quorum,omitempty"`
 	// Until is when the change will be undone unless an operator confirms it. It is absent otherwise.
 	Until *time.Time `json:"until,omitempty"`
 	// RolledBack is when a previous config replaced the one on disk. It is absent while the config on disk is

@@ -188,10 +188,8 @@ func (c *checkCommand) dryRunReload(ctx context.Context, cfg *config.Config) *re
 	if err != nil || !sameFile(status.Config.Path, c.config.Path) {
 		return nil
 	}
-	request := api.ReconfigureRequest{DryRun: true}
-	if c.as != "" {
-		request.Change = &api.Change{From: status.Node, Files: cfg.Texts}
-	}
+	// Sending the files also keeps the director from trying their health checks, which takes --probe.
+	request := api.ReconfigureRequest{DryRun: true, Change: &api.Change{From: status.Node, Files: cfg.Texts}}
 	result, err := c.client().Reconfigure(ctx, request)
 	if err != nil {
 		fmt.Fprintf(c.stderr, "haldir: can't tell whether the running haldir would accept this config: %v\n", err)

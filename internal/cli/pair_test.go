@@ -38,7 +38,7 @@ func TestNewPairKeyCanBeUsedAtOnce(t *testing.T) {
 // confirmBackend is a daemon whose other node has a full disk.
 type confirmBackend struct{ fixedBackend }
 
-func (confirmBackend) Confirm(context.Context) (api.ConfirmResult, error) {
+func (confirmBackend) Confirm(context.Context, api.ConfirmRequest) (api.ConfirmResult, error) {
 	return api.ConfirmResult{
 		Others:   []api.Partnership{{Node: "lvs2"}},
 		Unstored: []api.Unstored{{Node: "lvs2", Problem: "a restart returns"}},

@@ -174,7 +174,8 @@ func (d describer) operation(verb, name string) object {
 				query(f.Name, d.comment(in, f), f.Type)
 			}
 		default:
-			operation["requestBody"] = object{"required": true, "content": content(d.schema(in))}
+			required := in != reflect.TypeFor[api.ConfirmRequest]()
+			operation["requestBody"] = object{"required": required, "content": content(d.schema(in))}
 		}
 	}
 	if parameters != nil {

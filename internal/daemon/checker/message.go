@@ -19,6 +19,10 @@ const (
 	KindHistoryRequest = "history-request"
 	// KindHistory answers a KindHistoryRequest. The body is a History.
 	KindHistory = "history"
+	// KindTrial, from the director, asks to try some health checks for a config change. The body is a Trial.
+	KindTrial = "trial"
+	// KindTrialResult answers a KindTrial within TrialTimeout. The body is a TrialResult.
+	KindTrialResult = "trial-result"
 )
 
 // Targets is the complete set of health checks that the checker should run.
@@ -32,6 +36,18 @@ type Targets struct {
 
 // Verdicts holds the current verdict of every health check, by target ID.
 type Verdicts struct {
+	Verdicts map[string]healthcheck.Verdict `json:"verdicts"`
+}
+
+// Trial asks the checker to run health checks until each has a verdict, without adding them to its targets.
+type Trial struct {
+	ID      uint64               `json:"id"` // echoed in TrialResult.ID
+	Targets []healthcheck.Target `json:"targets"`
+}
+
+// TrialResult holds the verdicts of the checks that passed or failed a Trial, by target ID.
+type TrialResult struct {
+	ID       uint64                         `json:"id"`
 	Verdicts map[string]healthcheck.Verdict `json:"verdicts"`
 }
 

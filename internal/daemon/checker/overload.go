@@ -38,6 +38,8 @@ type overload struct {
 	fullErr error     // describes the table at fullAt; nil if it has never been found full
 }
 
+func newOverload() *overload { return &overload{read: conntrack.Read} }
+
 // review turns a real server's failed check into an inconclusive one if a full conntrack table on this node could have
 // caused it. Otherwise it returns the failure unchanged.
 func (o *overload) review(now time.Time, t healthcheck.Target, failure healthcheck.Result) healthcheck.Result {

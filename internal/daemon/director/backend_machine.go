@@ -79,14 +79,19 @@ func (d *Director) members(request api.MembersRequest) ([]desired.Member, error)
 	if err != nil {
 		return nil, err
 	}
-	in := desired.Inputs{
+	in := d.poolInputs(time.Now())
+	return in.Members(selected, d.host.desired.Table), nil
+}
+
+// poolInputs returns what the pools of the running config depend on. The result shares its maps with the loop.
+func (d *Director) poolInputs(now time.Time) desired.Inputs {
+	return desired.Inputs{
 		Config:    d.index.Config,
 		Roles:     d.roles.byName,
 		Health:    d.health.verdicts,
 		Pools:     d.host.desired.Pools,
 		Probes:    d.health.probes,
 		Overrides: d.overrides.Active(),
-		Now:       time.Now(),
+		Now:       now,
 	}
-	return in.Members(selected, d.host.desired.Table), nil
 }

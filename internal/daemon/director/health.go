@@ -153,6 +153,7 @@ func (h *health) record(v healthcheck.Verdict, env nodeview.Env, log *alertlog.L
 // checkerLink remembers what has been sent to the checker process, and which requests it has yet to answer.
 type checkerLink struct {
 	requests requests[checker.History]
+	trials   requests[checker.TrialResult]
 	sent     *desired.Probes          // the targets last sent; nil forces syncChecker to send them again
 	timeouts map[string]time.Duration // the trackers' timeouts that were raised after a load spike, as last sent
 	hurried  map[string]time.Time     // until when each target runs at the faster rate; see hurryTest
@@ -214,6 +215,8 @@ func (d *Director) handleCheckerMessage(m supervisor.Message) error {
 		return supervisor.Handle(m, func(digest healthcheck.Digest) {
 			digest.Confirm(d.health.verdicts)
 		})
+	case checker.KindTrialResult:
+		return supervisor.Handle(m, func(r checker.TrialResult) { d.checker.trials.answer(r.ID, r) })
 	case checker.KindHistory:
 		return supervisor.Handle(m, func(h checker.History) { d.checker.requests.answer(h.ID, h) })
 	}

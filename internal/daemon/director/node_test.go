@@ -94,6 +94,7 @@ type testNode struct {
 	speakerEnded chan struct{}
 	targets      chan checker.Targets // received by the checker
 	history      map[string][]healthcheck.Record
+	passes       atomic.Pointer[func(healthcheck.Target) bool] // decides trials; nil leaves them undecided
 	cleanups     []func()
 	log          *slog.Logger // nil discards the log
 
@@ -171,6 +172,11 @@ func (n *testNode) runFakeChecker() {
 			if err == nil && n.history != nil {
 				_ = n.atChecker.Send(checker.KindHistory, "", checker.History{ID: request.ID, Records: n.history})
 			}
+		case checker.KindTrial:
+			var trial checker.Trial
+			if err := m.Decode(&trial); err == nil {
+				_ = n.atChecker.Send(checker.KindTrialResult, fmt.Sprint(trial.ID), n.answerTrial(trial))
+			}
 		case checker.KindTargets:
 			var t checker.Targets
 			if err := m.Decode(&t); err == nil {
@@ -178,6 +184,17 @@ func (n *testNode) runFakeChecker() {
 			}
 		}
 	}
+}
+
+// answerTrial returns the verdicts that n.passes gives the checks of a trial.
+func (n *testNode) answerTrial(trial checker.Trial) checker.TrialResult {
+	result := checker.TrialResult{ID: trial.ID, Verdicts: make(map[string]healthcheck.Verdict)}
+	if passes := n.passes.Load(); passes != nil {
+		for _, t := range trial.Targets {
+			result.Verdicts[t.ID] = verdictOf(t, (*passes)(t))
+		}
+	}
+	return result
 }
 
 // newSingleNode returns lvs1 without a peer. It is not started.

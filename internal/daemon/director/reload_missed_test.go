@@ -43,7 +43,7 @@ func TestNodeThatReturnsGetsTheConfiguration(t *testing.T) {
 					reboot()
 				}
 				alice := asUser(t.Context(), "alice")
-				kept, err := one.director.backend.Confirm(alice)
+				kept, err := one.director.backend.Confirm(alice, api.ConfirmRequest{})
 				if err != nil || len(kept.Others) != 1 || kept.Others[0].Problem == "" {
 					t.Errorf("confirm: %+v, %v, want it to name lvs2", kept, err)
 				}
@@ -113,7 +113,7 @@ func TestNodeThatReturnsBeforeTheConfirmation(t *testing.T) {
 			}
 		}
 		alice := asUser(t.Context(), "alice")
-		result, err := two.director.backend.Confirm(alice)
+		result, err := two.director.backend.Confirm(alice, api.ConfirmRequest{})
 		if err != nil || result.Follows != "lvs1" {
 			t.Errorf("confirm: %+v, %v, want this node to follow lvs1", result, err)
 		}

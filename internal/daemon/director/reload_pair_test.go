@@ -100,7 +100,7 @@ func (p *pairOfNodes) wantWeights(when, one, two string) {
 func (p *pairOfNodes) confirm(name string) {
 	p.Helper()
 	alice := asUser(p.Context(), "alice")
-	result, err := p.nodes[name].director.backend.Confirm(alice)
+	result, err := p.nodes[name].director.backend.Confirm(alice, api.ConfirmRequest{})
 	failed := func(o api.Partnership) bool {
 		return o.Problem != "" && o.Problem != api.PartnerSilent
 	}
@@ -370,7 +370,7 @@ func TestConfirmationNamesANodeThatCannotStoreTheChange(t *testing.T) {
 				t.Fatal(err)
 			}
 			alice := asUser(t.Context(), "alice")
-			result, err := p.nodes[on].director.backend.Confirm(alice)
+			result, err := p.nodes[on].director.backend.Confirm(alice, api.ConfirmRequest{})
 			testenv.Must(t, err)
 			const problem = "a restart returns to the previous configuration, because the files of lvs1 cannot be installed"
 			unstored := only(t, "nodes that cannot store the change", result.Unstored)
@@ -402,7 +402,7 @@ func TestConfirmationDoesNotWaitForACrashedNode(t *testing.T) {
 		p.lines.mu.Unlock()
 		began := time.Now()
 		alice := asUser(t.Context(), "alice")
-		result, err := one.director.backend.Confirm(alice)
+		result, err := one.director.backend.Confirm(alice, api.ConfirmRequest{})
 		took := time.Since(began)
 		testenv.Must(t, err)
 		if len(result.Others) != 1 || result.Others[0].Problem == "" {

@@ -124,7 +124,7 @@ func TestCorrectedFileIsNoProblem(t *testing.T) {
 		if !strings.Contains(got, fileDiffers) || !strings.Contains(got, remedy) {
 			t.Errorf("problems %q, want how to apply the file", got)
 		}
-		_, err := one.director.backend.Confirm(t.Context())
+		_, err := one.director.backend.Confirm(t.Context(), api.ConfirmRequest{})
 		if err == nil || !strings.Contains(err.Error(), "the last one was undone at") {
 			t.Errorf("a late confirmation: %v, want it to name the rollback", err)
 		}
@@ -173,7 +173,7 @@ func TestMissedConfirmationArrivesBeforeTheDeadline(t *testing.T) {
 		p.lines.setCut(true)
 		settle(3 * pairsync.ExchangeInterval)
 		alice := asUser(t.Context(), "alice")
-		result, err := one.director.backend.Confirm(alice)
+		result, err := one.director.backend.Confirm(alice, api.ConfirmRequest{})
 		if err != nil || len(result.Others) != 1 || result.Others[0].Problem == "" {
 			t.Errorf("%+v, %v, want it to name lvs2", result, err)
 		}

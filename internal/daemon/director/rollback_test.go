@@ -155,13 +155,13 @@ func TestConfirmedChangeStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startMaster(t)
 		defer n.end()
-		_, err := n.director.backend.Confirm(t.Context())
+		_, err := n.director.backend.Confirm(t.Context(), api.ConfirmRequest{})
 		if !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("nothing to confirm: %v, want it refused", err)
 		}
 		n.setFile(configWithWeight(7), nil)
 		n.reconfigure(api.ReconfigureRequest{Confirm: api.MillisecondsOf(2 * time.Minute)})
-		if _, err := n.director.backend.Confirm(t.Context()); err != nil {
+		if _, err := n.director.backend.Confirm(t.Context(), api.ConfirmRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		n.killDirector()

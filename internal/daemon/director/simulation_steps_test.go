@@ -198,7 +198,7 @@ func (s *simulation) wantReached(n *simulatedNode, others []api.Partnership) {
 func (s *simulation) confirm(n *simulatedNode) {
 	shared := n.waitsOnPair()
 	otherWaited := n.other.waitsOnPair()
-	result, err := n.director.backend.Confirm(s.operator())
+	result, err := n.director.backend.Confirm(s.operator(), api.ConfirmRequest{})
 	s.logStep(n, "confirm (%v, %v)", result.Others, err)
 	otherStoppedWaiting := otherWaited && !n.other.waitsOnPair()
 	switch {

@@ -30,23 +30,27 @@ const (
 // RollBack implements haldir rollback, which restores the previous config. While a haldir reload --pair is waiting to
 // be confirmed, it rolls back exactly the nodes that the reload changed. Otherwise it only affects this node.
 func (p *Syncer) RollBack(ctx context.Context, request api.ReconfigureRequest) (api.ReloadResult, error) {
-	undo := func(c api.Partner) error {
-		_, err := c.Apply(ctx, api.ReconfigureRequest{Previous: true})
-		return err
-	}
 	s := p.Reloader.State()
 	if s.Until.IsZero() { // nothing is unconfirmed here, but another node may have an unconfirmed change
-		undone := p.endWaits(ctx, knownToWait, undo)
+		undone := p.undoOnPartners(ctx, knownToWait)
 		if len(undone) > 0 {
 			return api.ReloadResult{At: time.Now(), Applied: true, Others: undone}, nil
 		}
 	}
 	result, err := p.Reloader.Reconfigure(ctx, request, reload.ThisNode)
 	if s.WaitsOnPair() {
-		result.Others = p.endWaits(ctx, alsoReached, undo)
+		result.Others = p.undoOnPartners(ctx, alsoReached)
 		result.Others = append(result.Others, p.silentAndUnasked(result.Others)...)
 	}
 	return result, err
+}
+
+// undoOnPartners rolls back an unconfirmed haldir reload --pair on the other nodes; see endWaits.
+func (p *Syncer) undoOnPartners(ctx context.Context, includeReached bool) []api.Partnership {
+	return p.endWaits(ctx, includeReached, func(c api.Partner) error {
+		_, err := c.Apply(ctx, api.ReconfigureRequest{Previous: true})
+		return err
+	})
 }
 
 // endWaits confirms or rolls back a haldir reload --pair on the other nodes, by calling end with a client for each node

@@ -40,8 +40,12 @@ func (s *pairStep) run(ctx context.Context, request api.ReconfigureRequest) (err
 	if err != nil {
 		s.Errors = []string{err.Error()}
 	}
-	errorLines = slicesx.Map(s.Errors, func(line string) string { return s.Node + ": " + line })
-	return errorLines, err
+	return s.named(s.Errors), err
+}
+
+// named prefixes each line with the name of the step's node.
+func (s *pairStep) named(lines []string) []string {
+	return slicesx.Map(lines, func(line string) string { return s.Node + ": " + line })
 }
 
 // Reload implements haldir reload --pair: it applies this node's config files on every node with the same pair key. It
@@ -81,6 +85,9 @@ func (p *Syncer) Reload(ctx context.Context, request api.ReconfigureRequest) (ap
 	for i := range steps {
 		errorLines, _ := steps[i].run(ctx, api.ReconfigureRequest{DryRun: true, Change: change})
 		result.Errors = append(result.Errors, errorLines...)
+		if !request.Force {
+			result.Errors = append(result.Errors, steps[i].named(reload.QuorumErrors(steps[i].ReloadResult))...)
+		}
 	}
 
 	if master { // change the backups first, because clients don't notice a failure there
@@ -93,6 +100,7 @@ func (p *Syncer) Reload(ctx context.Context, request api.ReconfigureRequest) (ap
 	})
 	if len(result.Errors) == 0 && !request.DryRun {
 		request.Pair = false
+		request.Force = false // only this node needs it, and 0.12.0 would reject the request
 		request.Confirm = cmp.Or(request.Confirm, api.MillisecondsOf(DefaultConfirm))
 		request.Change = change
 		p.applyChange(ctx, steps, request, &result)

@@ -31,6 +31,7 @@ import (
 
 // testNode has a real Syncer and a real Reloader, but no director. It is also its own Link to the other node.
 type testNode struct {
+	reload.Node // nil, because its other methods are only needed with services
 	*Syncer
 	t     *testing.T
 	path  string
@@ -128,6 +129,7 @@ func (n *testNode) Client(peermsg.Peer, string) api.Partner {
 
 func (*testNode) Activate(context.Context, reload.Candidate) ([]string, error) { return nil, nil }
 func (*testNode) AwaitHost(context.Context) (apply.Outcome, error)             { return apply.Outcome{}, nil }
+func (*testNode) Outage(context.Context) (reload.Outage, error)                { return reload.Outage{}, nil }
 func (*testNode) RereadAdvertKeys(context.Context)                             {}
 func (*testNode) UseKeys([]secret.Key) error                                   { return nil }
 func (*testNode) Close()                                                       {}

@@ -61,8 +61,25 @@ func (r *Reloader) reconfigure(
 	if scope == ThisNode && len(next.splits) > 0 {
 		return r.Refuse(ctx, request, next.splits)
 	}
+	preview := api.ReloadResult{Changes: next.changes, First: next.first}
+	onlyValidates := request.Change != nil && scope == ThisNode // for haldir check, which mustn't run the checks
+	if isPreviewed(request) && !onlyValidates {
+		var warnings []string
+		warnings, preview.BelowQuorum, err = r.tryChecks(ctx, next.Config)
+		if err != nil {
+			return r.Refuse(ctx, request, err)
+		}
+		next.losses = append(next.losses, warnings...)
+	}
+	preview.Losses = next.losses
+	preview.At = time.Now()
+	// In a reload of the pair, the node that sent the files decides, because only it knows about --force.
+	mayRefuse := !request.Force && request.Change == nil
+	if reasons := QuorumErrors(preview); mayRefuse && len(reasons) > 0 {
+		return r.Refuse(ctx, request, refusal(reasons))
+	}
 	if request.DryRun {
-		return api.ReloadResult{At: time.Now(), Changes: next.changes, Losses: next.losses, First: next.first}, nil
+		return preview, nil
 	}
 
 	result, err := r.activate(ctx, request, next)
@@ -101,6 +118,12 @@ type Candidate struct {
 // rollback.
 func (c Candidate) Differs() bool { return c.before != nil }
 
+// isPreviewed reports whether a request's effects on the network and the real servers have to be tested first. A
+// rollback mustn't wait for that, and a reload of the pair has done it in its dry run, before any node had changed.
+func isPreviewed(request api.ReconfigureRequest) bool {
+	return !request.Previous && (request.Change == nil || request.DryRun)
+}
+
 // isFromOtherNode reports whether a reload request carries config files sent by another node.
 func isFromOtherNode(request api.ReconfigureRequest, running *config.Config) bool {
 	return request.Change != nil && request.Change.From != running.Node
@@ -122,8 +145,7 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 			"none was replaced since haldir started, or the last change is already undone",
 			api.ErrInvalid)
 	case request.Previous:
-		values := config.HostValues{Node: running.Node, Secrets: s.secrets}
-		next.Config, err = r.LoadTexts(s.previous, values)
+		next.Config, err = r.loadPrevious(s)
 		if err == nil {
 			next.filesDiffer = r.filesDifferFrom(next.Config, running)
 		}
@@ -166,9 +188,7 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 	next.Others = othersOf(next.Inputs, digest)
 	next.losses, next.first = desired.Losses(running, next.Config, next.Inputs.Roles, next.Others)
 	next.losses = append(next.losses, next.Untested...)
-	// A reload of the pair has already checked the new VIPs in its dry run, before any node had added them.
-	checkedBefore := request.Change != nil && !request.DryRun
-	if !request.Previous && !checkedBefore {
+	if isPreviewed(request) {
 		errs, warnings := judgeTaken(ctx, r.HearAdverts, next)
 		if len(errs) > 0 {
 			return next, errs
@@ -180,6 +200,11 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 		next.splits = desired.Splits(running, next.Config, next.Others)
 	}
 	return next, nil
+}
+
+// loadPrevious loads the config that a rollback would restore.
+func (r *Reloader) loadPrevious(s State) (*config.Config, error) {
+	return r.LoadTexts(s.previous, config.HostValues{Node: s.Config.Node, Secrets: s.secrets})
 }
 
 // filesDifferFrom reports whether this node's config files differ from the config c, or can't be loaded.
@@ -247,7 +272,11 @@ func (r *Reloader) activate(
 		s.Config = next.Config
 		s.Last = new(result)
 		s.Refusal = ""
+		s.Outage = ""
 		s.Rollback.changed(at, request, next.before)
+		if next.Differs() && !next.IsRollback && !next.InOutage {
+			s.Changed = at
+		}
 		if next.filesDiffer {
 			s.RolledBack = at
 		}
@@ -268,10 +297,18 @@ func (r *Reloader) activate(
 	return result, nil
 }
 
+// refusal is an error with several lines, each of which says why a config was refused.
+type refusal []string
+
+func (r refusal) Error() string { return strings.Join(r, "\n") }
+
 // ErrorLines splits an error from loading a config into one line for each mistake.
 func ErrorLines(err error) []string {
 	if diagnostics, ok := errors.AsType[config.Diagnostics](err); ok {
 		return slicesx.Map(diagnostics, config.Diagnostic.Error)
+	}
+	if lines, ok := errors.AsType[refusal](err); ok {
+		return lines
 	}
 	return []string{err.Error()}
 }

@@ -22,8 +22,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// willing is a node that accepts every configuration.
-type willing struct{}
+// willing is a node without services that accepts every configuration.
+type willing struct{ Node }
+
+func (willing) Outage(context.Context) (Outage, error) { return Outage{}, nil }
 
 func (willing) Preview(_ context.Context, running, _ *config.Config) (Preview, error) {
 	return Preview{Inputs: eligibility.Inputs{Config: running}}, nil

@@ -14,8 +14,8 @@
 //
 // # Confirmation
 //
-// A reload can require confirmation. If the operator doesn't confirm it in time, the Reloader rolls back to the
-// previous config.
+// A reload can require confirmation. If the operator doesn't confirm it in time, or if it causes an outage, the
+// Reloader rolls back to the previous config.
 //
 // A "pair change" is a reload made with haldir reload --pair. The other node receives the config over the network and
 // runs it from memory. It only "installs" it, which means writing it to its own config files, once the change is
@@ -30,10 +30,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/statefile"
@@ -53,6 +55,12 @@ type Node interface {
 	Activate(ctx context.Context, c Candidate) (dropped []string, err error)
 	// AwaitHost waits until the running config has been applied to the kernel.
 	AwaitHost(ctx context.Context) (apply.Outcome, error)
+	// Pools returns the running config with its pools, and the checks, verdicts and overrides that they follow from.
+	Pools(ctx context.Context) (desired.Inputs, error)
+	// TryChecks runs health checks for a few seconds at most, and returns the verdicts of those that passed or failed.
+	TryChecks(ctx context.Context, checks []healthcheck.Target) map[string]healthcheck.Verdict
+	// Outage returns which clients aren't being served.
+	Outage(ctx context.Context) (Outage, error)
 }
 
 // Preview holds what Node.Preview found out about the host and the other nodes before a reload.
@@ -66,6 +74,8 @@ type Preview struct {
 	Untested []string
 	// Taken lists the new VIPs that another host already answers for.
 	Taken []Taken
+	// InOutage is true if some clients aren't being served before the reload.
+	InOutage bool
 }
 
 // Options configures a Reloader. director.Options describes the fields.
@@ -88,6 +98,8 @@ type State struct {
 	// Refusal is the first error from the last reload. It's empty if that reload succeeded or the config files have
 	// been fixed since.
 	Refusal string
+	// Outage describes the outage because of which the last change was rolled back, or is empty.
+	Outage string
 
 	refusedStamp string        // what Reloader.stamp returned for the config files that were refused
 	fileTexts    []config.Text // what this node's config files held when they were last loaded or installed
@@ -114,25 +126,31 @@ type Reloader struct {
 	watching syncx.Turn // held while the config files are being checked for changes
 	watch    fileWatch  // guarded by watching
 
+	judging    syncx.Turn // held while an unconfirmed change is being examined for an outage
+	judgeAgain time.Time  // guarded by judging; the earliest time for the next examination
+
 	// backups records which backup copies of the config files haldir has made, and backupsFile stores that list. Both
 	// are loaded by the first call to installFiles, and are guarded by turn.
 	backups     load.Backups
 	backupsFile *statefile.File[load.Backups]
 
-	mu            sync.Mutex
-	state         State
-	onLocalChange func() (losses []string)
+	mu             sync.Mutex
+	state          State
+	onLocalChange  func() (losses []string)
+	undoOnPartners func(context.Context)
 }
 
 // New returns a Reloader. You must call First before any of its other methods.
 func New(n Node, o Options, env nodeview.Env) *Reloader {
 	return &Reloader{
-		Options:       o,
-		node:          n,
-		env:           env,
-		turn:          syncx.NewTurn(),
-		watching:      syncx.NewTurn(),
-		onLocalChange: func() []string { return nil },
+		Options:        o,
+		node:           n,
+		env:            env,
+		turn:           syncx.NewTurn(),
+		watching:       syncx.NewTurn(),
+		judging:        syncx.NewTurn(),
+		onLocalChange:  func() []string { return nil },
+		undoOnPartners: func(context.Context) {},
 	}
 }
 
@@ -140,6 +158,10 @@ func New(n Node, o Options, env nodeview.Env) *Reloader {
 // warnings about what clients may lose as a result, which are added to the reload's result. It must be set before the
 // first reload.
 func (r *Reloader) OnLocalChange(f func() (losses []string)) { r.onLocalChange = f }
+
+// OnOutage sets a function that rolls back the other nodes, to call after this node has rolled back a pair change that
+// caused an outage. It must be set before the first call to Tick.
+func (r *Reloader) OnOutage(f func(context.Context)) { r.undoOnPartners = f }
 
 // State returns a copy of the Reloader's current state, including the running config.
 func (r *Reloader) State() State {
@@ -158,8 +180,9 @@ func (r *Reloader) change(f func(*State)) {
 // Stop makes the Reloader refuse all further reloads, rollbacks and confirmations, because haldir is stopping.
 func (r *Reloader) Stop() { r.stopping.Store(true) }
 
-// Tick starts periodic work in the background: rolling back a change that wasn't confirmed in time, checking the config
-// files, and saving the running config again if that's needed. Call it once a second. It never blocks.
+// Tick starts periodic work in the background: rolling back a change that wasn't confirmed in time or has caused an
+// outage, checking the config files, and saving the running config again if that's needed. Call it once a second. It
+// never blocks.
 func (r *Reloader) Tick(now time.Time) {
 	s := r.State()
 	if timex.Reached(s.Until, now) {
@@ -168,6 +191,7 @@ func (r *Reloader) Tick(now time.Time) {
 	if r.stopping.Load() {
 		return
 	}
+	r.watchOutage(s, now)
 	r.watchFiles(s, now)
 	if r.Forgotten() || r.env.Problems.Err(unsaved) != nil {
 		r.betweenReloads(func() { _ = r.Remember() })

@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/secret"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
@@ -24,6 +25,9 @@ type Rollback struct {
 	// Until is when the previous config will be restored unless an operator confirms the running one. It's zero if no
 	// change is waiting to be confirmed.
 	Until time.Time `json:"until"`
+	// Changed is when the last change was made. It's zero if that was a rollback or was made during an outage, because
+	// an outage is then no reason to undo it.
+	Changed time.Time `json:"changed,omitzero"`
 	// RolledBack is when a rollback left the node running an older config than the one in its config files. It's zero
 	// if that isn't the case.
 	RolledBack time.Time `json:"rolled_back"`
@@ -47,6 +51,7 @@ func (r *Rollback) changed(now time.Time, request api.ReconfigureRequest, replac
 	case replaced == nil:
 		next.previous = r.previous
 		next.secrets = r.secrets
+		next.Changed = r.Changed
 		if request.Change != nil { // a confirmed change may still have to be installed
 			next.From = r.From
 			next.Before = r.Before
@@ -82,8 +87,8 @@ func (r *Reloader) Confirm(
 	case scope == AllNodes && s.From == "":
 		return result, api.Invalid("no change of the pair waits to be confirmed")
 	case s.Until.IsZero() && !s.RolledBack.IsZero():
-		return result, api.Invalid("no change waits to be confirmed: the last one was undone at %s",
-			s.RolledBack.Local().Format(time.DateTime))
+		return result, api.Invalid("no change waits to be confirmed: the last one was undone at %s%s",
+			s.RolledBack.Local().Format(time.DateTime), phrase.IfSet(", because it caused an outage: %s", s.Outage))
 	case s.Until.IsZero():
 		return result, fmt.Errorf("%w: no change waits to be confirmed", api.ErrInvalid)
 	}
@@ -108,7 +113,13 @@ func (r *Reloader) undoUnconfirmed() {
 		return // confirmed at the last moment
 	}
 	r.env.Log.Warn("the last change was not confirmed: returning to the previous configuration")
-	ctx := r.env.As("haldir: not confirmed")
+	if !r.undo(r.env.As("haldir: not confirmed")) {
+		r.change(func(s *State) { s.Until = time.Now().Add(retryRollback) })
+	}
+}
+
+// undo rolls back an unconfirmed change on this node, and reports whether it did. The caller must hold r.turn.
+func (r *Reloader) undo(ctx context.Context) bool {
 	result, err := r.reconfigure(ctx, api.ReconfigureRequest{Previous: true}, ThisNode)
 	if err == nil && !result.Applied {
 		err = errors.New(result.Errors[0])
@@ -116,7 +127,5 @@ func (r *Reloader) undoUnconfirmed() {
 	if err != nil {
 		r.env.Log.Error("cannot undo the unconfirmed change", "error", err)
 	}
-	if !result.Applied {
-		r.change(func(s *State) { s.Until = time.Now().Add(retryRollback) })
-	}
+	return result.Applied
 }

@@ -42,6 +42,8 @@ const (
 	// state, as a multiple of steadyAfter. Waiting lets one report cover them all, since the trackers of different
 	// virtual routers don't notice the same failure at the same moment.
 	maxWaits = 3
+	// soonAfterReload is how long after a reload a new outage may still be its effect.
+	soonAfterReload = 2 * time.Minute
 )
 
 // Watch picks out the changes in the pair's verdict that last long enough to be reported. The zero value is ready to
@@ -78,6 +80,16 @@ func (w *Watch) Troubles() Troubles { return w.parts.reported }
 // Periods returns two verdicts with their start times: the last one that was reported, followed by the current one.
 func (w *Watch) Periods() []pairverdict.Period {
 	return []pairverdict.Period{w.reported, w.latest}
+}
+
+// Follows reports whether the current outage began soon after a reload, or would if one began now. It's false if
+// reloaded is zero.
+func (w *Watch) Follows(reloaded, now time.Time) bool {
+	began := now
+	if w.latest.State == api.PairNotServed {
+		began = w.latest.Since
+	}
+	return !reloaded.IsZero() && began.Sub(reloaded) <= soonAfterReload
 }
 
 // Due reports whether the caller should compute the verdict and pass it to Record. Call it every second, with the

@@ -1,0 +1,53 @@
+package checker
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/systemca"
+)
+
+const (
+	// TrialTimeout is the longest that a trial takes. It leaves time for two checks that time out with the default
+	// settings.
+	TrialTimeout = 5 * time.Second
+	// A check only fails a trial if it fails trialFall times in a row, so that one lost packet decides nothing.
+	trialFall  = 2
+	trialPause = 500 * time.Millisecond // between those attempts
+)
+
+// try runs health checks until each has passed, failed or turned out to be inconclusive, or until TrialTimeout. It
+// returns the verdicts of those that passed or failed, by target ID. The checks get a Runner of their own, so they have
+// no effect on the verdicts of the running config.
+func try(ctx context.Context, targets []healthcheck.Target) map[string]healthcheck.Verdict {
+	decided := make(map[string]healthcheck.Verdict)
+	pending := make(map[string]bool, len(targets))
+	for i := range targets {
+		t := &targets[i]
+		t.Fall = trialFall
+		t.EveryDoubt = trialPause
+		pending[t.ID] = true
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, TrialTimeout)
+	defer cancel()
+	record := func(v healthcheck.Verdict) {
+		if !pending[v.ID] || v.Falling > 0 {
+			return
+		}
+		delete(pending, v.ID)
+		if v.Status != healthcheck.Unknown {
+			decided[v.ID] = v
+		}
+		if len(pending) == 0 {
+			cancel()
+		}
+	}
+	runner := newRunner(record, slog.New(slog.DiscardHandler))
+	runner.Review(newOverload().review)
+	runner.Set(targets, nil)
+	_ = runner.Run(systemca.InDaemon(ctx)) // it calls record in this goroutine
+	return decided
+}

@@ -1,0 +1,150 @@
+package desired
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/ipvsctl"
+)
+
+// Trial predicts what a config would do to the pools if it were running. It starts with the verdicts of the checks that
+// the running config has too. The caller runs the others, and passes their verdicts to Record.
+type Trial struct {
+	in     Inputs
+	isNew  map[string]bool // by target ID: the running config has no such check
+	loaded map[uint32]bool // the marks of the paths that the kernel already has, for checks through a VIP
+}
+
+// NewTrial returns a Trial of the config c. Of running, it uses Config, Probes, Health, Overrides and Now.
+func NewTrial(running Inputs, c *config.Config) *Trial {
+	t := &Trial{
+		in: Inputs{
+			Config:    c,
+			Probes:    NewProbes(c),
+			Health:    make(map[string]healthcheck.Verdict),
+			Overrides: running.Overrides,
+			Now:       running.Now,
+		},
+		isNew:  make(map[string]bool),
+		loaded: make(map[uint32]bool),
+	}
+	// An ID doesn't include the check's options, so it can't tell whether two configs have the same check.
+	runningIDs := make(map[healthcheck.Target]string)
+	for _, target := range slices.Concat(running.Probes.Targets, running.Probes.VIPProbes) {
+		runningIDs[withoutID(target)] = target.ID
+	}
+	for _, target := range slices.Concat(t.in.Probes.Targets, t.in.Probes.VIPProbes) {
+		if id, runs := runningIDs[withoutID(target)]; runs {
+			t.in.Health[target.ID] = running.Health[id]
+		} else {
+			t.isNew[target.ID] = true
+		}
+	}
+	for checkPath, mark := range t.in.Probes.marks {
+		t.loaded[mark] = running.Probes.marks[checkPath] == mark
+	}
+	return t
+}
+
+func withoutID(t healthcheck.Target) healthcheck.Target {
+	t.ID = ""
+	return t
+}
+
+// Checks returns the checks of the real servers at the listeners that wanted selects, including the tests at the VIP,
+// in config order. It leaves out checks through a VIP whose path the kernel doesn't have, because they can't run yet.
+func (t *Trial) Checks(wanted func(ipvsctl.ServiceKey) bool) (checks []healthcheck.Target) {
+	probes := t.in.Probes
+	unlisted := make(map[string]healthcheck.Target) // unlike those from TargetsAt, these have their secrets
+	for _, target := range slices.Concat(probes.Targets, probes.VIPProbes) {
+		if target.Mark == 0 || t.loaded[target.Mark] {
+			unlisted[target.ID] = target
+		}
+	}
+	for listen, s := range config.Listeners(t.in.Config.Services) {
+		if !wanted(ServiceKey(*s, listen)) {
+			continue
+		}
+		s := s.At(listen)
+		for i := range s.Real {
+			for _, id := range t.idsOf(&s, i, listen) {
+				if target, found := unlisted[id]; found {
+					checks = append(checks, target)
+					delete(unlisted, id)
+				}
+			}
+		}
+	}
+	return checks
+}
+
+// idsOf returns the IDs of the checks of s.Real[i] at a listener, with its test at the VIP last.
+func (t *Trial) idsOf(s *config.Service, i int, listen netip.AddrPort) (ids []string) {
+	for _, target := range t.in.Probes.TargetsAt(s, i, listen) {
+		ids = append(ids, target.ID)
+	}
+	if id := t.in.Probes.ReachOf(s, i, listen); id != "" {
+		ids = append(ids, id)
+	}
+	return ids
+}
+
+// IsNew reports whether a check is new or has changed, compared with the running config.
+func (t *Trial) IsNew(check healthcheck.Target) bool { return t.isNew[check.ID] }
+
+// Record adds the verdicts of checks that have been tried, by target ID.
+func (t *Trial) Record(verdicts map[string]healthcheck.Verdict) { maps.Copy(t.in.Health, verdicts) }
+
+// Pools returns the pools that follow from the verdicts so far. before holds the pools that they would replace, for the
+// quorum's hysteresis, and may be nil.
+func (t *Trial) Pools(before map[ipvsctl.ServiceKey]Pool) map[ipvsctl.ServiceKey]Pool {
+	in := t.in
+	in.Pools = before
+	return Compute(in).Pools
+}
+
+// Untried returns how many of the real servers' new health checks have no verdict.
+func (t *Trial) Untried() (count int) {
+	for _, target := range t.in.Probes.Targets {
+		if t.IsNew(target) && !t.in.Probes.Tracked[target.ID] && t.in.Health[target.ID].Status == "" {
+			count++
+		}
+	}
+	return count
+}
+
+// Failures returns a line for each real server that a new check would keep out of its pool.
+func (t *Trial) Failures() (lines []string) {
+	failsNewCheck := func(id string) bool { return t.isNew[id] && t.in.Health[id].Status == healthcheck.Down }
+	described := make(map[ServerName]bool)
+	var servers []member
+	for listen, s := range config.Listeners(t.in.Config.Services) {
+		s := s.At(listen)
+		servers = members(servers, &s, listen, &t.in)
+		for i, m := range servers {
+			if m.mode != serving || (m.health != healthcheck.Down && !m.failsAtVIP()) {
+				continue
+			}
+			ids := t.idsOf(&s, i, listen)
+			failed := slices.IndexFunc(ids, failsNewCheck)
+			name := ServerName{s.Name, s.Real[i].String()}
+			if failed < 0 || described[name] {
+				continue
+			}
+			described[name] = true
+			effect := "would be out of the pool"
+			if m.failsAtVIP() { // see markFailuresAtVIP
+				effect = "may not answer clients"
+			}
+			v := t.in.Health[ids[failed]]
+			lines = append(lines, fmt.Sprintf("service %q: real server %s %s: %s: %s%s",
+				s.Name, s.Real[i], effect, ids[failed], v.Reason, phrase.IfSet(": %s", v.Detail)))
+		}
+	}
+	return lines
+}

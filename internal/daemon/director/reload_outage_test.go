@@ -1,0 +1,297 @@
+package director
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// Changes to configText.
+var (
+	wrongPort    = edited(`type = "tcp"`, `type = "http", port = 8080`)
+	otherCheck   = edited(`type = "tcp"`, `type = "http"`)
+	wrongTracker = edited("[[service]]", "[[vrrp.track]]\ncheck = { type = \"http\", port = 8080 }\n[[service]]")
+	rightTracker = strings.Replace(wrongTracker, "8080", "81", 1)
+	furtherVIP   = edited(`"192.0.2.100/24"`, `"192.0.2.100/24", "192.0.2.101/24"`)
+)
+
+const wrongService = `
+[[service]]
+name = "api"
+listen = ["192.0.2.100:8080"]
+check = { type = "tcp" }
+real = [{ address = "192.0.2.11" }]
+`
+
+func edited(old, next string) string { return strings.Replace(configText(51, 1), old, next, 1) }
+
+func verdictOf(t healthcheck.Target, passes bool) healthcheck.Verdict {
+	if passes {
+		return healthcheck.Verdict{ID: t.ID, Status: healthcheck.Up}
+	}
+	return healthcheck.Verdict{ID: t.ID, Status: healthcheck.Down, Reason: healthcheck.ReasonRefused}
+}
+
+// What the servers can be like: nothing listens on port 8080, or nothing works at all.
+func serversWork(t healthcheck.Target) bool { return t.Address.Port() != 8080 }
+func serversFail(healthcheck.Target) bool   { return false }
+
+// setServers decides the results of future trials, and of the checks that runChecks runs.
+func (p *pairOfNodes) setServers(passes func(healthcheck.Target) bool) {
+	for _, n := range p.nodes {
+		n.passes.Store(&passes)
+	}
+}
+
+// runChecks gives each node the verdicts of its running config's checks.
+func (p *pairOfNodes) runChecks() {
+	for _, n := range p.nodes {
+		var targets []healthcheck.Target
+		n.onLoop(func() { targets = n.director.health.probes.Targets })
+		for _, t := range targets {
+			n.sendVerdict(t.ID, verdictOf(t, (*n.passes.Load())(t)).Status)
+		}
+	}
+	synctest.Wait()
+}
+
+// withServers runs a test with a pair whose servers work.
+func withServers(t *testing.T, name string, test func(*testing.T, *pairOfNodes)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			p := startWithFiles(t)
+			defer p.end()
+			p.setServers(serversWork)
+			test(t, p)
+		})
+	})
+}
+
+// reloadTo reloads lvs1 with a new config.
+func (p *pairOfNodes) reloadTo(text string, request api.ReconfigureRequest) api.ReloadResult {
+	p.nodes["lvs1"].writeConfig(text)
+	return p.nodes["lvs1"].reconfigure(request)
+}
+
+func (p *pairOfNodes) wantRunning(text string) {
+	p.Helper()
+	for name, n := range p.nodes {
+		if got := n.director.reloader.State().Config.Texts[0].Text; got != text {
+			p.Errorf("%s runs %s\nwant %s", name, got, text)
+		}
+	}
+}
+
+func TestReloadThatLosesAQuorumNeedsForce(t *testing.T) {
+	changes := map[string]string{
+		"check":   wrongPort,
+		"weights": configText(51, 0) + "weight = 0\n",
+	}
+	for name, text := range changes {
+		withServers(t, name, func(t *testing.T, p *pairOfNodes) {
+			for _, request := range []api.ReconfigureRequest{{DryRun: true}, {}, {Pair: true, DryRun: true}, {Pair: true}} {
+				result := p.reloadTo(text, request)
+				if result.Applied || !mentions(result.Errors, "--force") {
+					t.Errorf("%+v: %+v, want a refusal", request, result)
+				}
+			}
+			p.wantRunning(configText(51, 1))
+			preview := p.reloadTo(text, api.ReconfigureRequest{DryRun: true, Force: true})
+			if !slices.Equal(preview.BelowQuorum, []string{"web"}) || len(preview.Errors) > 0 {
+				t.Errorf("forced dry run: %+v, want web below its quorum", preview)
+			}
+			p.reloadTo(text, api.ReconfigureRequest{Pair: true, Force: true})
+			p.wantRunning(text)
+		})
+	}
+}
+
+func TestReloadIsOnlyRefusedForAQuorumThatItLoses(t *testing.T) {
+	apply := func(p *pairOfNodes, text string) []string {
+		p.Helper()
+		result := p.reloadTo(text, api.ReconfigureRequest{Pair: true})
+		if !result.Applied {
+			p.Fatalf("refused: %q", result.Errors)
+		}
+		return result.Nodes[0].Losses
+	}
+	withServers(t, "one server fails the new check", func(t *testing.T, p *pairOfNodes) {
+		p.setServers(func(t healthcheck.Target) bool { return t.ID != "http 192.0.2.12:80" })
+		if losses := apply(p, otherCheck); len(losses) != 1 || !mentions(losses, "real server 192.0.2.12 ") {
+			t.Errorf("warnings %q, want one about 192.0.2.12", losses)
+		}
+	})
+	withServers(t, "a new service fails", func(t *testing.T, p *pairOfNodes) {
+		if losses := apply(p, configText(51, 1)+wrongService); !mentions(losses, "192.0.2.11:8080") {
+			t.Errorf("warnings %q, want one about the new check", losses)
+		}
+	})
+	withServers(t, "the checks have no result", func(t *testing.T, p *pairOfNodes) {
+		for _, n := range p.nodes {
+			n.passes.Store(nil)
+		}
+		if losses := apply(p, wrongPort); !mentions(losses, "2 new or changed health checks") {
+			t.Errorf("warnings %q, want the number of untried checks", losses)
+		}
+	})
+	withServers(t, "the servers have just failed", func(_ *testing.T, p *pairOfNodes) {
+		p.setServers(serversFail)
+		apply(p, wrongPort)
+	})
+	withServers(t, "another service has an outage", func(_ *testing.T, p *pairOfNodes) {
+		apply(p, configText(51, 1)+wrongService)
+		p.confirm("lvs1")
+		p.runChecks()
+		settle(5 * time.Second)
+		apply(p, wrongPort+wrongService)
+	})
+	withServers(t, "haldir check", func(t *testing.T, p *pairOfNodes) {
+		p.setServers(func(check healthcheck.Target) bool {
+			t.Errorf("%s was run", check.ID)
+			return false
+		})
+		files := p.nodes["lvs1"].director.reloader.State().Config.Texts
+		files = slices.Clone(files)
+		files[0].Text = wrongPort
+		p.reloadTo(wrongPort, api.ReconfigureRequest{DryRun: true, Change: &api.Change{From: "lvs1", Files: files}})
+	})
+}
+
+func TestUnconfirmedChangeThatCausesAnOutageIsRolledBack(t *testing.T) {
+	refuseNewVIP := func(a netif.Address) error {
+		if a.Prefix.Addr() == netip.MustParseAddr("192.0.2.101") {
+			return applytest.ErrTest
+		}
+		return nil
+	}
+	for name, text := range map[string]string{"check": wrongPort, "tracker": wrongTracker, "VIP": furtherVIP} {
+		withServers(t, name, func(t *testing.T, p *pairOfNodes) {
+			for _, n := range p.nodes {
+				n.host.Mu.Lock()
+				n.host.NoAddress = refuseNewVIP
+				n.host.Mu.Unlock()
+			}
+			one := p.nodes["lvs1"]
+			one.writeConfig(text)
+			request := api.ReconfigureRequest{Pair: name != "VIP", Force: true, Confirm: api.MillisecondsOf(time.Hour)}
+			_, _ = one.director.backend.Reconfigure(t.Context(), request) // the kernel may refuse the VIP
+			if one.director.reloader.State().Until.IsZero() {
+				t.Fatal("the change was not applied")
+			}
+			if name == "VIP" {
+				p.kill("lvs2") // or it would take over
+				defer p.nodes["lvs2"].end()
+				delete(p.nodes, "lvs2")
+			}
+			p.runChecks()
+			settle(15 * time.Second)
+			p.wantRunning(configText(51, 1))
+			reported := false
+			for _, n := range p.nodes {
+				reported = reported || strings.Contains(n.problems(), "caused an outage")
+			}
+			if !reported {
+				t.Error("no status says why the change was rolled back")
+			}
+		})
+	}
+}
+
+func TestConfirmDuringAnOutageNeedsForce(t *testing.T) {
+	for _, name := range []string{"lvs1", "lvs2"} {
+		withServers(t, name, func(t *testing.T, p *pairOfNodes) {
+			p.reloadTo(wrongPort, api.ReconfigureRequest{Pair: true, Force: true})
+			// The previous checks have no result, so the change isn't rolled back for lack of proof.
+			p.runChecks()
+			for _, n := range p.nodes {
+				n.passes.Store(nil)
+			}
+			settle(15 * time.Second)
+			backend := p.nodes[name].director.backend
+			if _, err := backend.Confirm(t.Context(), api.ConfirmRequest{}); !errors.Is(err, api.ErrInvalid) {
+				t.Errorf("confirm: %v, want a refusal", err)
+			}
+			_, err := backend.Confirm(t.Context(), api.ConfirmRequest{Force: true})
+			testenv.Must(t, err)
+			p.setServers(serversWork)
+			settle(time.Hour)
+			p.wantRunning(wrongPort)
+		})
+	}
+}
+
+func TestServiceCanBeTakenDownOnPurpose(t *testing.T) {
+	withServers(t, "weights", func(t *testing.T, p *pairOfNodes) {
+		text := configText(51, 0) + "weight = 0\n"
+		p.reloadTo(text, api.ReconfigureRequest{Pair: true, Force: true})
+		settle(2 * time.Second)
+		_, err := p.nodes["lvs1"].director.backend.Confirm(t.Context(), api.ConfirmRequest{Force: true})
+		testenv.Must(t, err)
+		settle(time.Hour)
+		p.wantRunning(text)
+	})
+}
+
+func TestChangeSurvivesAnOutageThatItDidNotCause(t *testing.T) {
+	fail := func(p *pairOfNodes) {
+		p.setServers(serversFail)
+		p.runChecks()
+		settle(5 * time.Second)
+	}
+	cutOff := func(p *pairOfNodes) {
+		p.wire.setCut(true)
+		p.nodes["lvs1"].director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: netif.Link{Name: "eth0"}})
+	}
+	nothing := func(*pairOfNodes) {}
+	tests := map[string]struct {
+		text          string
+		before, after func(*pairOfNodes)
+	}{
+		"no outage":                     {otherCheck, nothing, nothing},
+		"servers fail after new weight": {configText(51, 7), nothing, fail},
+		"servers fail after new check":  {otherCheck, nothing, fail},
+		"new tracker fails later":       {rightTracker, nothing, fail},
+		"new service":                   {configText(51, 1) + wrongService, nothing, nothing},
+		"cable pulled after new VIP":    {furtherVIP, nothing, cutOff},
+		"reload during an outage":       {wrongPort, fail, func(p *pairOfNodes) { p.setServers(serversWork) }},
+	}
+	for name, test := range tests {
+		withServers(t, name, func(_ *testing.T, p *pairOfNodes) {
+			test.before(p)
+			p.reloadTo(test.text, api.ReconfigureRequest{Pair: true})
+			p.runChecks()
+			settle(5 * time.Second)
+			test.after(p)
+			settle(time.Minute)
+			p.wantRunning(test.text)
+			p.confirm("lvs1")
+		})
+	}
+}
+
+func TestRemedyMentionsARecentReload(t *testing.T) {
+	for _, delay := range []time.Duration{time.Second, time.Hour} {
+		withServers(t, delay.String(), func(t *testing.T, p *pairOfNodes) {
+			p.reloadTo(otherCheck, api.ReconfigureRequest{})
+			settle(delay)
+			p.setServers(serversFail)
+			p.runChecks()
+			settle(10 * time.Minute)
+			status, err := p.nodes["lvs1"].director.backend.Status(t.Context())
+			testenv.Must(t, err)
+			if got := status.Pair.Remedy; strings.Contains(got, "haldir rollback") != (delay == time.Second) {
+				t.Errorf("remedy %q", got)
+			}
+		})
+	}
+}
