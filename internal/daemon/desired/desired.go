@@ -41,6 +41,8 @@ type Inputs struct {
 	Removed []RemovedDest
 	// Failed is State.Failed from the previous computation, so that failed servers keep their drain deadlines.
 	Failed FailedDests
+	// Newcomers is State.Newcomers from the previous computation, plus those that a reload has added since.
+	Newcomers Newcomers
 	// Lingering holds the services that stay in the kernel after their VIP has moved, so that connections can finish.
 	Lingering map[ipvsctl.ServiceKey]KeptService
 	// Anycast lists the anycast VIPs for which this node accepts packets.
@@ -87,6 +89,10 @@ type State struct {
 	// Failed lists the failed real servers in Pools with their drain deadlines. A backup tracks them too, so that a
 	// takeover doesn't restart the drain.
 	Failed FailedDests
+	// Newcomers holds those of Inputs.Newcomers that are still outside their pools. Retest lists their tests at the VIP
+	// that should be repeated soon, because the last one ran before the server was up.
+	Newcomers Newcomers
+	Retest    []string
 	// Next is when the state has to be computed again even if no input changes. Zero means never.
 	Next time.Time
 }
@@ -107,6 +113,7 @@ func Compute(in Inputs) State {
 		Announce:   make(map[arp.Target]arp.Schedule),
 		Epochs:     make(map[arp.Target]time.Time),
 		Pools:      make(map[ipvsctl.ServiceKey]Pool, len(in.Config.Services)),
+		Newcomers:  make(Newcomers),
 		Table:      make(ipvsctl.Table, 0, len(in.Config.Services)),
 	}
 
@@ -144,6 +151,9 @@ func Compute(in Inputs) State {
 			}
 		}
 		d.Pools[key] = pool
+		if len(in.Newcomers) > 0 {
+			d.keepNewcomers(&in, &s, listen, servers)
+		}
 		d.Failed = append(d.Failed, failedDests(&s, listen, pool)...)
 		d.Next = timex.Earlier(d.Next, pool.Next)
 
@@ -302,12 +312,16 @@ func members(buffer []member, s *config.Service, listen netip.AddrPort, in *Inpu
 		if len(in.Failed) > 0 {
 			out[i].cutAt, out[i].keptOut = in.Failed.cutAt(ServiceKey(*s, listen), DestKey(s.Real[i], listen))
 		}
-		if id := in.Probes.ReachOf(s, i, listen); id != "" {
-			out[i].reach = Answers(in.Health[id])
-		}
 		for _, t := range targets {
 			out[i].upSince = timex.Later(out[i].upSince, in.UpSince[t.ID])
 		}
+		if id := in.Probes.ReachOf(s, i, listen); id != "" {
+			out[i].reach = Answers(in.Health[id])
+			out[i].untested = in.Newcomers[id] && awaitsVIPTest(in.Health[id], out[i].upSince)
+		}
+	}
+	if len(in.Newcomers) > 0 {
+		holdBackNewcomers(out)
 	}
 	markFailuresAtVIP(out)
 	return out

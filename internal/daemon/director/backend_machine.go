@@ -89,6 +89,8 @@ func (d *Director) poolInputs(now time.Time) desired.Inputs {
 		Config:    d.index.Config,
 		Roles:     d.roles.byName,
 		Health:    d.health.verdicts,
+		UpSince:   d.health.upSince,
+		Newcomers: d.host.desired.Newcomers,
 		Pools:     d.host.desired.Pools,
 		Probes:    d.health.probes,
 		Overrides: d.overrides.Active(),

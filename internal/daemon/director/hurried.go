@@ -8,7 +8,8 @@ import (
 )
 
 // The automatic test of whether a real server answers at the VIP may run as rarely as once a minute, which is too slow
-// for `undrain --wait`. So while a command keeps asking about that server, the test runs every hurriedEvery.
+// for `undrain --wait`. So while a command keeps asking about that server, the test runs every hurriedEvery. The
+// same goes for a new server that's waiting for its test; see desired.Newcomers.
 const (
 	hurriedEvery = time.Second
 	hurryLasts   = 5 * time.Second // counted from the last request; the command asks twice a second

@@ -25,7 +25,7 @@ import (
 func (n reloadNode) Pools(ctx context.Context) (in desired.Inputs, err error) {
 	err = n.d.doUnlessStopping(ctx, func() error {
 		in = n.d.poolInputs(time.Now())
-		in.Roles = nil
+		in.Roles, in.UpSince, in.Newcomers = nil, nil, nil // these belong to the loop, and a trial needs none of them
 		in.Health = maps.Clone(in.Health)
 		in.Overrides = slices.Clone(in.Overrides)
 		return nil

@@ -182,6 +182,7 @@ func TestReloadDropsOverridesOfRemovedServers(t *testing.T) {
 		n.reload(drainConfig())
 		settle(time.Second)
 		n.sendVerdict(configtest.Web2, healthcheck.Up)
+		n.sendVerdict("dr 192.0.2.100:80 to 192.0.2.12:80", healthcheck.Up)
 		settle(time.Second)
 		wantCalls(t, n.host, "back in the configuration", add2)
 	})

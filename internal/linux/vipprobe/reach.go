@@ -88,8 +88,10 @@ func judge(got replies, err error, virtual, real netip.Addr) healthcheck.Result 
 			Reason:  healthcheck.ReasonCannot,
 			Detail:  err.Error(),
 		}
-	case skipped || got.own == noReply:
+	case skipped:
 		return healthcheck.Result{Outcome: healthcheck.Moot}
+	case got.own == noReply:
+		return healthcheck.Result{Outcome: healthcheck.Moot, Reason: healthcheck.ReasonUnreachable}
 	case got.virtual == accepted:
 		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonConnected}
 	case got.virtual == refused && got.own == refused: // the server has the VIP, but no TCP socket on the port
