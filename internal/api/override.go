@@ -111,9 +111,10 @@ type Order struct {
 
 // Server is the state of one real server in the kernel, over all listeners of its service.
 type Server struct {
-	Service   string     `json:"service"`   // the name of the service
-	Real      string     `json:"real"`      // the real server, as in the config
-	Overrides []Override `json:"overrides"` // the overrides in effect
+	Service   string     `json:"service"`        // the name of the service
+	Real      string     `json:"real"`           // the real server, as in the config
+	Name      string     `json:"name,omitempty"` // its name, if it has one
+	Overrides []Override `json:"overrides"`      // the overrides in effect
 	// Changed is whether the request changed anything. It is set only in the response to a request.
 	Changed bool `json:"changed"`
 	// WasNeeded is true if the request has left the service without its quorum. It is set only in the response to a

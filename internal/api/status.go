@@ -364,7 +364,8 @@ type LeavingStatus struct {
 
 // RealStatus is one real server of a service.
 type RealStatus struct {
-	Address netip.AddrPort `json:"address"` // address and port
+	Name    string         `json:"name,omitempty"` // its name in the config, if it has one
+	Address netip.AddrPort `json:"address"`        // address and port
 	// Health is up, down, unknown, or unchecked (no check is configured).
 	Health Health `json:"health"`
 	// Stale is set if the last check is older than it should be.

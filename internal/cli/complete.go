@@ -161,7 +161,7 @@ func serverNames(status api.Status, earlier []string) []string {
 	return nil
 }
 
-// realNames returns the addresses of the real servers of the service that the first argument names.
+// realNames returns the addresses and names of the real servers of the service that the first argument names.
 func realNames(status api.Status, earlier []string) []string {
 	status.Services = slices.DeleteFunc(status.Services, func(s api.ServiceStatus) bool {
 		return s.Name != earlier[0]
@@ -174,6 +174,9 @@ func allRealNames(status api.Status, _ []string) []string {
 	for _, service := range status.Services {
 		for _, server := range service.Real {
 			names = append(names, server.Address.Addr().String())
+			if server.Name != "" {
+				names = append(names, server.Name)
+			}
 		}
 	}
 	return names

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -34,12 +35,16 @@ func newConnections(out output) *cobra.Command {
 includes templates, which pin a persistent client to its real server.
 
 The table keeps changing while it's being read, so an entry may be missed or listed twice.
-The daemon only needs to be running if you pick a service by name.`,
+The daemon only needs to be running if you pick a service or a real server by name.`,
 		Example: `  haldir connections --service web
   haldir connections --real 192.0.2.11 --client 198.51.100.0/24 --json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var f connectionFilter
-			if err := f.parse(c.real, c.source); err != nil {
+			address := c.real
+			if f.named = c.serversCalled(cmd.Context(), c.real); f.named != nil {
+				address = ""
+			}
+			if err := f.parse(address, c.source); err != nil {
 				return usage(err)
 			}
 			if err := c.resolveService(cmd.Context(), c.service, &f); err != nil {
@@ -49,7 +54,7 @@ The daemon only needs to be running if you pick a service by name.`,
 		},
 	}
 	cmd.Flags().StringVar(&c.service, "service", "", "show only this `SERVICE`, given by name or as IP:PORT")
-	cmd.Flags().StringVar(&c.real, "real", "", "show only the real server at `IP[:PORT]`")
+	cmd.Flags().StringVar(&c.real, "real", "", "show only the real server with this name or `IP[:PORT]`")
 	cmd.Flags().StringVar(&c.source, "client", "", "show only clients from this `IP` address or network")
 	return withFlags(cmd, c.addSocket, c.addJSON)
 }
@@ -58,6 +63,7 @@ The daemon only needs to be running if you pick a service by name.`,
 type connectionFilter struct {
 	virtual map[netip.AddrPort]bool // nil matches any
 	real    netip.AddrPort          // port 0 matches any port; the zero value matches any server
+	named   []netip.AddrPort        // the real servers with the given name; nil matches any
 	client  netip.Prefix            // the zero value matches any
 }
 
@@ -76,6 +82,15 @@ func (f *connectionFilter) parse(real, client string) (err error) {
 		return fmt.Errorf("--client %q is neither an address nor a network", client)
 	}
 	return nil
+}
+
+// serversCalled asks the daemon for the real servers with this name. It returns nil for an address or an unknown name.
+func (c *connectionsCommand) serversCalled(ctx context.Context, name string) []netip.AddrPort {
+	if name == "" || isAddress(name) {
+		return nil
+	}
+	status, _ := c.client().Status(ctx) // without a daemon, the name is reported as an invalid address
+	return realsCalled(status, name)
 }
 
 // resolveService sets the listeners to select. If the service is given by name, it asks the daemon for the listeners.
@@ -116,18 +131,17 @@ func (f connectionFilter) matches(c ipvsctl.Connection) bool {
 	if f.virtual != nil && !f.virtual[c.Virtual] {
 		return false
 	}
-	if f.real.IsValid() && !f.matchesReal(c.Dest) {
+	isDest := func(server netip.AddrPort) bool {
+		return server.Addr() == c.Dest.Addr() && (server.Port() == 0 || server.Port() == c.Dest.Port())
+	}
+	if f.real.IsValid() && !isDest(f.real) {
+		return false
+	}
+	if f.named != nil && !slices.ContainsFunc(f.named, isDest) {
 		return false
 	}
 	anyClient := !f.client.IsValid()
 	return anyClient || f.client.Contains(c.Client.Addr())
-}
-
-func (f connectionFilter) matchesReal(server netip.AddrPort) bool {
-	if f.real.Port() == 0 {
-		return f.real.Addr() == server.Addr()
-	}
-	return f.real == server
 }
 
 // connectionReader calls a function for each connection until the function returns false.

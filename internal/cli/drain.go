@@ -41,7 +41,7 @@ Exit status:
      unreachable, or (with SERVICE) the timeout cut connections
   2  unknown address (without SERVICE); nothing was changed`,
 		Example: `  haldir drain 192.0.2.11 --reason 'new kernel'
-  haldir drain web 192.0.2.11 --timeout 1h --no-wait`,
+  haldir drain web rs1 --timeout 1h --no-wait`,
 	}
 	cmd.Flags().DurationVar(&timeout, "timeout", 0,
 		"cut what's left after this long, or never if negative (default: the service's drain setting)")
@@ -90,7 +90,7 @@ func timedOut(d *api.Override) bool { return !d.Until.IsZero() && !d.Ended.Befor
 // awaitDrain shows the progress of a drain until it ends, and returns the last state of its server.
 func (c *overrideCommand) awaitDrain(ctx context.Context, server api.Server) (api.Server, error) {
 	defer showProgress(c.stderr, "")
-	name := server.Service + " " + server.Real
+	name := server.Service + " " + server.Label()
 	var peak uint32        // the largest number of connections so far
 	var persistent uint32  // the persistent clients at the last reading before the end
 	var informed time.Time // when the node with the connections last answered

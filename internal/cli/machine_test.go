@@ -20,7 +20,7 @@ type machineBackend struct {
 }
 
 func (b *machineBackend) Machine(_ context.Context, order api.MachineOrder) (api.Machine, error) {
-	if !slices.Contains(order.Addresses, "192.0.2.11") {
+	if !slices.Contains(order.Addresses, "192.0.2.11") && order.Addresses[0] != "rs1" {
 		return api.Machine{}, api.Invalid("no service has it")
 	}
 	b.calls = append(b.calls, fmt.Sprint(order.Action, order.Addresses, order.Force))
@@ -64,7 +64,12 @@ func TestCommandsForAMachine(t *testing.T) {
 	refusing := machineBackend{machine: api.Machine{Refused: []string{"web"}}}
 	oddName := drained
 	oddName.status.Services = []api.ServiceStatus{{Name: "192.0.2.100"}}
+	named := drained
+	named.status.Services = []api.ServiceStatus{{Name: "web", Real: []api.RealStatus{{Name: "rs1"}}}}
 	for _, c := range []machineCase{
+		{"drain rs1", named, exitDone, "drain[rs1] false", "2 connections cut"},
+		{"drain rs2", named, exitUsage, "", `"rs2" is not the name or address`},
+		{"disable web rs1", named, exitDone, "disable in web", "web 192.0.2.11"},
 		{"drain 192.0.2.11 ::2", drained, exitDone, "drain[192.0.2.11 ::2] false", "2 connections cut"},
 		{"drain 192.0.2.11 --json", drained, exitDone, "drain[192.0.2.11] false", `"servers"`},
 		{"drain 192.0.2.99", drained, exitUsage, "", "no service has it"},

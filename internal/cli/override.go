@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,8 +34,8 @@ const (
 
 	machineHelp = `
 
-Without SERVICE, this applies to every service that uses the server. If the host has several
-addresses, list them all.`
+REAL is the server's address or name. Without SERVICE, this applies to every service that
+uses the server. If the host has several addresses that don't share a name, list them all.`
 
 	quorumHelp = `
 haldir refuses to leave a service below its quorum or without a working server. If you name
@@ -81,7 +82,7 @@ func (c *overrideCommand) withServers(cmd *cobra.Command, run func(context.Conte
 }
 
 func (c *overrideCommand) parseServers(cmd *cobra.Command, args []string) error {
-	if !c.namesService(cmd.Context(), args[0]) {
+	if !c.namesService(cmd.Context(), args) {
 		c.wholeMachine = true
 		c.order.Addresses = args
 		return nil
@@ -89,7 +90,8 @@ func (c *overrideCommand) parseServers(cmd *cobra.Command, args []string) error 
 	const forms = "(usage: haldir %[2]s SERVICE REAL, or haldir %[2]s ADDRESS... for all services)"
 	switch {
 	case len(args) == 1:
-		return usagef("missing argument REAL: %q is not the address of a real server "+forms, args[0], cmd.Name())
+		const missing = "missing argument REAL: %q is not the name or address of a real server "
+		return usagef(missing+forms, args[0], cmd.Name())
 	case len(args) > 2:
 		return usagef("unexpected argument %q "+forms, args[2], cmd.Name())
 	case c.order.Force:
@@ -101,14 +103,35 @@ func (c *overrideCommand) parseServers(cmd *cobra.Command, args []string) error 
 }
 
 // namesService reports whether the first argument is meant as a service. A service may be named like an address.
-func (c *overrideCommand) namesService(ctx context.Context, first string) bool {
-	_, err := parseEndpoint(first)
-	_, errWithoutBrackets := parseEndpoint(strings.Trim(first, "[]"))
-	if err != nil && errWithoutBrackets != nil {
+func (c *overrideCommand) namesService(ctx context.Context, args []string) bool {
+	first := args[0]
+	if len(args) == 2 && !isAddress(first) && isAddress(args[1]) { // the usual form needs no status, which can be large
 		return true
 	}
 	status, _ := c.client().Status(ctx) // the order reports a daemon that does not answer
-	return slices.Contains(serviceNames(status, nil), first)
+	if slices.Contains(serviceNames(status, nil), first) {
+		return true
+	}
+	return !isAddress(first) && len(realsCalled(status, first)) == 0
+}
+
+// isAddress reports whether an argument is an address, with or without a port.
+func isAddress(text string) bool {
+	_, err := parseEndpoint(text)
+	_, errWithoutBrackets := parseEndpoint(strings.Trim(text, "[]"))
+	return err == nil || errWithoutBrackets == nil
+}
+
+// realsCalled returns the addresses and ports of the real servers with this name.
+func realsCalled(status api.Status, name string) (found []netip.AddrPort) {
+	for _, s := range status.Services {
+		for _, r := range s.Real {
+			if name != "" && r.Name == name {
+				found = slicesx.Include(found, r.Address)
+			}
+		}
+	}
+	return found
 }
 
 // subject names the servers of the command as the user has.

@@ -133,7 +133,7 @@ func TestInvalidOrderCommands(t *testing.T) {
 		"weight web 192.0.2.11 -- -1":   `weight "-1" is neither`,
 		"weight web 192.0.2.11 -1":      "-1: negative numbers are not allowed",
 		"weight web 192.0.2.11":         "missing argument WEIGHT (usage: haldir weight SERVICE REAL WEIGHT)",
-		"drain web":                     `missing argument REAL: "web" is not the address of a real server`,
+		"drain web":                     `missing argument REAL: "web" is not the name or address of a real server`,
 		"drain":                         "missing argument REAL",
 		"drain web 192.0.2.11 more":     `unexpected argument "more"`,
 		"drain web 192.0.2.11 --force":  "--force is not needed",

@@ -82,7 +82,7 @@ node is cut off. See docs/reference/status.md for all the verdicts.`,
 	withFlags(cmd, c.addSocket, c.addJSON)
 	cmd.Flags().BoolVarP(&c.watches, "watch", "w", false, "refresh every second until you press Ctrl-C")
 	cmd.Flags().BoolVarP(&c.view.all, "all", "a", false, "show everything in detail")
-	cmd.Flags().StringVar(&c.real, "real", "", "show recent health checks for this `IP[:PORT]`")
+	cmd.Flags().StringVar(&c.real, "real", "", "show recent health checks for the server with this name or `IP[:PORT]`")
 	cmd.Flags().BoolVar(&c.check, "check", false, "print only the verdict and problems, for monitoring")
 	for _, other := range []string{"watch", "all", "json", "real"} {
 		cmd.MarkFlagsMutuallyExclusive("check", other)

@@ -108,7 +108,8 @@ func (p Pool) equal(o Pool) bool {
 }
 
 func (r Real) equal(o Real) bool {
-	return r.Address == o.Address &&
+	return r.Name == o.Name &&
+		r.Address == o.Address &&
 		r.Port == o.Port &&
 		r.Redirects == o.Redirects &&
 		r.Weight == o.Weight &&

@@ -65,6 +65,7 @@ type Event struct {
 	// Subject is the affected object: a virtual router, a health check's target, a process, an
 	// address, or the name of an operator's command.
 	Subject string `json:"subject,omitempty"`
+	Name    string `json:"name,omitempty"` // the name of the real server that the event is about, if it has one
 	From    string `json:"from,omitempty"` // the previous state
 	To      string `json:"to,omitempty"`   // the new state
 	// Role is how haldir status names the new state init, such as ineligible or maintenance.
@@ -88,7 +89,7 @@ const maxText = 1000
 // Cleaned returns e with texts that are safe to store and print.
 func (e Event) Cleaned() Event {
 	clean := func(text string) string { return safetext.Line(text, maxText) }
-	texts := []*string{(*string)(&e.Kind), &e.Subject, &e.From, &e.To, &e.Role, &e.Reason, &e.Detail, &e.By}
+	texts := []*string{(*string)(&e.Kind), &e.Subject, &e.Name, &e.From, &e.To, &e.Role, &e.Reason, &e.Detail, &e.By}
 	if e.Move != nil {
 		m := *e.Move
 		e.Move = &m
@@ -117,6 +118,11 @@ func (e Event) isVerdict() bool { return e.Kind == KindPair && e.Reason != "" }
 func (e Event) Words() (topic, text string) {
 	if e.isVerdict() {
 		return "verdict", e.Reason + phrase.IfSet(" %s", e.Detail) // the sentence begins with the state
+	}
+	if e.Kind == KindHealth {
+		e.Subject = config.Label(e.Name, e.Subject)
+	} else {
+		e.To += phrase.InParentheses(e.Name)
 	}
 	tracker := config.TrackerOf(e.Subject)
 	if e.Kind == KindHealth && tracker != "" {

@@ -15,7 +15,7 @@ import (
 func Server(server api.Server) string {
 	parts := slicesx.Map(server.Overrides, api.Override.String)
 	overrides := cmp.Or(phrase.Join(parts...), "as configured")
-	text := fmt.Sprintf("%s %s: %s", server.Service, server.Real, overrides)
+	text := fmt.Sprintf("%s %s: %s", server.Service, server.Label(), overrides)
 	if !server.Changed {
 		text += ", unchanged"
 	}
@@ -101,7 +101,7 @@ func Drained(server api.Server) string {
 	if !d.Ended.IsZero() {
 		how += persistentClients("; %s had to move", server)
 	}
-	return fmt.Sprintf("%s %s: %s%s", server.Service, server.Real, how, Others(server.Others))
+	return fmt.Sprintf("%s %s: %s%s", server.Service, server.Label(), how, Others(server.Others))
 }
 
 // Returned describes a server for whose return a command has waited.
@@ -122,14 +122,14 @@ func Returned(server api.Server) string {
 		clients = "it gets no new clients, because its weight is 0 on " + m.Node
 	}
 	missed := slicesx.Filter(server.Others, func(o api.Partnership) bool { return o.Problem != "" })
-	return fmt.Sprintf("%s %s: %s; %s%s", server.Service, server.Real, check, clients, Others(missed))
+	return fmt.Sprintf("%s %s: %s; %s%s", server.Service, server.Label(), check, clients, Others(missed))
 }
 
 // LostQuorum returns a warning for each server that an order has taken out although its service needed it.
 func LostQuorum(servers []api.Server) (text string) {
 	for _, s := range servers {
 		if s.WasNeeded {
-			text += fmt.Sprintf("warning: without %s, %s has too few working real servers\n", s.Real, s.Service)
+			text += fmt.Sprintf("warning: without %s, %s has too few working real servers\n", s.Label(), s.Service)
 		}
 	}
 	return text
@@ -158,7 +158,7 @@ func DrainProgress(server api.Server, d api.Override, peak uint32) string {
 		left = remaining + " left"
 	}
 	return fmt.Sprintf("draining %s %s [%s] %d active, %d inactive%s, %s",
-		server.Service, server.Real, bar, server.Active, server.Inactive, persistentClients(", %s", server), left)
+		server.Service, server.Label(), bar, server.Active, server.Inactive, persistentClients(", %s", server), left)
 }
 
 // renderOverride returns an override with its author, age and reason.

@@ -231,7 +231,7 @@ func renderReal(b *strings.Builder, r api.RealStatus, now time.Time, p Paint) {
 		weight = fmt.Sprint(*r.Weight)
 	}
 	health := p.health(r.Health, fmt.Sprintf("%-9s", r.Health))
-	fmt.Fprintf(b, "  %-21s %s weight %-5s active %-6d inactive ", r.Address, health, weight, r.Active)
+	fmt.Fprintf(b, "  %-21s %s weight %-5s active %-6d inactive ", r.Label(), health, weight, r.Active)
 
 	notes := slicesx.Map(r.Overrides, func(o api.Override) string {
 		return renderOverride(o, now)

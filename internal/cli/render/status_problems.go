@@ -78,7 +78,7 @@ func downServers(s api.Status) map[string]downServer {
 		for _, r := range slicesx.Filter(service.Real, api.RealStatus.UnexpectedlyDown) {
 			reason := strings.ReplaceAll(r.WhyDown(), " "+r.Address.Addr().String()+" ", " the server ")
 			cause := downCause{service: service.Title(), reason: reason}
-			down[r.Problem] = downServer{address: r.Address.String(), cause: cause}
+			down[r.Problem] = downServer{address: r.Label(), cause: cause}
 		}
 	}
 	return down

@@ -83,7 +83,7 @@ func serverRows(s api.ServiceStatus, now time.Time, p Paint) []serverRow {
 // rowOf returns the row of the real server r in the service s.
 func rowOf(r api.RealStatus, s api.ServiceStatus, now time.Time, p Paint) serverRow {
 	row := serverRow{
-		name:   r.Address.String(),
+		name:   r.Label(),
 		state:  string(r.Health),
 		paint:  p.good,
 		weight: r.Weight,

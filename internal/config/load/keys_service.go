@@ -382,6 +382,16 @@ var realKeys = newSection("[[service.real]]",
 			"send connections to whatever is listening on the service's port on the master itself.",
 	},
 	key{
+		name:   "name",
+		kind:   parsed[string]{nameLegal, parseRealName},
+		traits: omitEmpty | addedLater,
+		sample: `"rs1"`,
+		ptr:    ptrOf(func(r *config.Real) *string { return &r.Name }),
+		help: "A label that the status, events and notifications show, and that you can use in place of the address, " +
+			"as in `haldir drain rs1`. It's never looked up in DNS. If a machine has several addresses, give them the " +
+			"same name, and one command covers them all. Default: none.",
+	},
+	key{
 		name:   "weight",
 		kind:   integer{0, 65535},
 		preset: "1",

@@ -42,7 +42,8 @@ func (logger *Logger) Check(p *desired.Probes, v healthcheck.Verdict) {
 	}
 	logger.excused = slices.DeleteFunc(logger.excused, func(l line) bool { return l.check == v.ID })
 	logger.checks = append(logger.checks, line{
-		sentence: newSentence(level, message, attr{"check", v.ID}, attr{"cause", result(v)}),
+		sentence: newSentence(level, message,
+			attr{"name", p.RealNames[v.ID]}, attr{"check", v.ID}, attr{"cause", result(v)}),
 		services: p.Users[v.ID],
 		check:    v.ID,
 	})

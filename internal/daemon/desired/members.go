@@ -58,7 +58,7 @@ func serversAt(c *config.Config, service, address string) (found []ServerName, e
 func allReals(c *config.Config) (names []string) {
 	for _, s := range c.Services {
 		for _, real := range s.Real {
-			names = append(names, real.String())
+			names = append(names, real.Label())
 		}
 	}
 	slices.Sort(names)

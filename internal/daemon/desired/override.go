@@ -60,8 +60,8 @@ func (m *member) apply(list []api.Override) {
 	}
 }
 
-// FindReal looks up a real server by the name that an operator types. That name is the address, with a port if
-// the service has several real servers at that address.
+// FindReal looks up a real server by what an operator types. That's its name or its address, with a port if the
+// service has several real servers at that address.
 func FindReal(c *config.Config, service, name string) (config.Service, config.Real, error) {
 	s, exists := slicesx.Find(c.Services, func(s config.Service) bool { return s.Name == service })
 	if !exists {
@@ -74,6 +74,7 @@ func FindReal(c *config.Config, service, name string) (config.Service, config.Re
 		return s, s.Real[i], nil
 	}
 	found := realsNamed(s, name)
+	names = slicesx.Map(s.Real, config.Real.Label)
 	switch len(found) {
 	case 1:
 		return s, found[0], nil
@@ -88,7 +89,7 @@ func FindReal(c *config.Config, service, name string) (config.Service, config.Re
 // realsNamed returns all of a service's real servers that name could refer to. name must be normalized with realName.
 func realsNamed(s config.Service, name string) []config.Real {
 	return slicesx.Filter(s.Real, func(r config.Real) bool {
-		return r.String() == name || r.Address.String() == name || withListenersPort(s, r, name)
+		return r.IsCalled(name) || r.String() == name || r.Address.String() == name || withListenersPort(s, r, name)
 	})
 }
 

@@ -20,6 +20,8 @@ type Probes struct {
 	ids     map[healthcheck.Target]string // maps a target, with its ID field empty, to its ID
 	// Users maps each target's ID to the services that use it or, for a tracker, to its virtual router.
 	Users map[string][]string
+	// RealNames maps a target's ID to the name of the real server that it checks, if that server has one.
+	RealNames map[string]string
 	// Tracked holds the IDs of the targets that belong to trackers.
 	Tracked map[string]bool
 	// VIPProbes lists the automatic checks that test whether real servers answer packets sent to a VIP, and IsVIPProbe
@@ -54,6 +56,7 @@ func NewProbes(cfg *config.Config, removed ...RemovedDest) *Probes {
 	p := &Probes{
 		ids:        make(map[healthcheck.Target]string),
 		Users:      make(map[string][]string),
+		RealNames:  make(map[string]string),
 		Tracked:    make(map[string]bool),
 		IsVIPProbe: make(map[string]bool),
 		reals:      make(map[listener][]checkedReal),
@@ -71,8 +74,12 @@ func NewProbes(cfg *config.Config, removed ...RemovedDest) *Probes {
 				unnamed := p.probe(*s, check, real, listen)
 				target := p.add(s.Name, unnamed, nameUses)
 				checked.targets = append(checked.targets, target)
+				if !check.Address.IsValid() { // otherwise several servers may share it
+					p.addRealName(target.ID, real.Name)
+				}
 			}
 			checked.reach = p.addReach(s, &real, listen)
+			p.addRealName(checked.reach, real.Name)
 			reals = append(reals, checked)
 		}
 		key := listener{service: s.Name, listen: listen}
@@ -125,6 +132,12 @@ func (p *Probes) add(service string, t healthcheck.Target, nameUses map[string]i
 func (p *Probes) addUser(id, service string) {
 	if !slices.Contains(p.Users[id], service) {
 		p.Users[id] = append(p.Users[id], service)
+	}
+}
+
+func (p *Probes) addRealName(id, name string) {
+	if id != "" && name != "" {
+		p.RealNames[id] = name
 	}
 }
 

@@ -143,7 +143,7 @@ func (t *Trial) Failures() (lines []string) {
 			}
 			v := t.in.Health[ids[failed]]
 			lines = append(lines, fmt.Sprintf("service %q: real server %s %s: %s: %s%s",
-				s.Name, s.Real[i], effect, ids[failed], v.Reason, phrase.IfSet(": %s", v.Detail)))
+				s.Name, s.Real[i].Label(), effect, ids[failed], v.Reason, phrase.IfSet(": %s", v.Detail)))
 		}
 	}
 	return lines

@@ -11,6 +11,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/status"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -19,21 +20,27 @@ import (
 // checkerTimeout is how long an API request waits for the checker to answer.
 const checkerTimeout = 2 * time.Second
 
-// Checks implements api.Backend. It reports on the health checks of one real server, given as an address with an
-// optional port. The current verdicts come from the loop, and the recent results from the checker process.
+// Checks implements api.Backend. It reports on the health checks of one real server, given as a name or as an address
+// with an optional port. The current verdicts come from the loop, and the recent results from the checker.
 func (b backend) Checks(ctx context.Context, real string) (api.ChecksReport, error) {
 	d := b.d
-	wanted, err := parseReal(real)
-	if err != nil {
-		return api.ChecksReport{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
+	var wanted []netip.AddrPort
+	for _, address := range d.reloader.State().Config.ResolveReals("", real) {
+		at, err := parseReal(address)
+		if err != nil {
+			return api.ChecksReport{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
+		}
+		wanted = append(wanted, at...)
 	}
 	var health map[string]healthcheck.Verdict
 	var users map[string][]string
 	var targets []healthcheck.Target
-	err = d.do(ctx, func() {
+	err := d.do(ctx, func() {
 		health = maps.Clone(d.health.verdicts)
 		users = d.health.probes.Users
-		targets = d.health.probes.TargetsOfAddress(d.roles.effective(), wanted)
+		for _, at := range wanted {
+			targets = slicesx.Include(targets, d.health.probes.TargetsOfAddress(d.roles.effective(), at)...)
+		}
 	})
 	if err != nil {
 		return api.ChecksReport{}, fmt.Errorf("asking the director process: %w", err)
@@ -93,14 +100,21 @@ func checkRecord(r healthcheck.Record) api.CheckRecord {
 	}
 }
 
-// parseReal parses a real server's address with an optional port. The port is 0 if text has none.
-func parseReal(text string) (netip.AddrPort, error) {
+// parseReal parses a real server's address with an optional port. The port is 0 if text has none. It returns both
+// loopback addresses for config.Local.
+func parseReal(text string) ([]netip.AddrPort, error) {
+	if text == config.Local {
+		const ipv4, ipv6 = false, true
+		return []netip.AddrPort{
+			netip.AddrPortFrom(config.Loopback(ipv4), 0), netip.AddrPortFrom(config.Loopback(ipv6), 0),
+		}, nil
+	}
 	if at, err := netip.ParseAddrPort(text); err == nil {
-		return at, nil
+		return []netip.AddrPort{at}, nil
 	}
 	address, err := netip.ParseAddr(text)
 	if err != nil {
-		return netip.AddrPort{}, errors.New("real: not the address of a real server, with or without a port")
+		return nil, errors.New("real: not the name or address of a real server, with or without a port")
 	}
-	return netip.AddrPortFrom(address, 0), nil
+	return []netip.AddrPort{netip.AddrPortFrom(address, 0)}, nil
 }

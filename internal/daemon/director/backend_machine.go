@@ -70,6 +70,7 @@ func (b backend) Machine(ctx context.Context, order api.MachineOrder) (api.Machi
 // Members implements api.Backend. It returns the state of the selected real servers in their pools, asking the node
 // that's master of each service unless request.Here is set.
 func (b backend) Members(ctx context.Context, request api.MembersRequest) (api.Members, error) {
+	request.Addresses = b.d.reloader.State().Config.ResolveReals(request.Service, request.Addresses...)
 	return b.d.pairSync.MembersAtMasters(ctx, request)
 }
 

@@ -39,7 +39,7 @@ func (b backend) Order(ctx context.Context, order api.Order) (api.Server, error)
 		by = d.operator(caller)
 		cut, d.drains.removed = desired.Disabled(d.drains.removed, d.index.Config, order)
 		if len(cut) > 0 {
-			d.record(d.overrides.Note(order, by))
+			d.record(d.overrides.Note(d.index.Config, order, by))
 			d.markStale()
 		} else if api.TakesOut(order.Action) {
 			request := api.MembersRequest{Service: order.Service, Addresses: []string{order.Real}}
@@ -183,6 +183,7 @@ func (b backend) Server(ctx context.Context, serviceName, realName string) (api.
 		out = api.Server{
 			Service:   service.Name,
 			Real:      real.String(),
+			Name:      real.Name,
 			Master:    desired.HoldsAny(service, real, d.roles.byName),
 			Overrides: d.overrides.Active().Of(service.Name, real),
 		}

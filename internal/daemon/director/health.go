@@ -140,6 +140,7 @@ func (h *health) record(v healthcheck.Verdict, env nodeview.Env, log *alertlog.L
 			At:      v.Since,
 			Kind:    journal.KindHealth,
 			Subject: v.ID,
+			Name:    h.probes.RealNames[v.ID],
 			From:    string(from),
 			To:      string(to),
 			Reason:  string(v.Reason),

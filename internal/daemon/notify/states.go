@@ -102,6 +102,7 @@ func realEvents(
 			}
 			e, known := events[name]
 			e.Subject = Subject{Service: true, Name: s.Name, Real: name}
+			e.RealName = at.Real[i].Name
 			status := entries[i].Health
 			switch {
 			case e.State == RealDown: // it's already down at an earlier listen address

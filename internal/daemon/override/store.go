@@ -111,7 +111,7 @@ func (store *Store) Apply(v nodeview.View, order api.Order, by string) ([]journa
 		return nil, nil
 	}
 	store.set(next)
-	return []journal.Event{store.Note(order, by)}, nil
+	return []journal.Event{store.Note(v.Config, order, by)}, nil
 }
 
 // withoutLoneDrain returns the active overrides that an order should be applied to. Usually that's all of them. But if
@@ -139,14 +139,14 @@ func (store *Store) withoutLoneDrain(v nodeview.View, order api.Order) desired.O
 
 // Note logs that an operator's order was carried out, and returns the journal event for it. It doesn't change the
 // Store.
-func (store *Store) Note(order api.Order, by string) journal.Event {
+func (store *Store) Note(c *config.Config, order api.Order, by string) journal.Event {
 	store.log.Info("override",
 		"action", order.Action,
 		"service", order.Service,
 		"real", order.Real,
 		"by", by,
 		"reason", order.Reason)
-	return eventOf(order, by)
+	return eventOf(c, order, by)
 }
 
 // Merge adopts the other node's overrides and records where they're unknown here or newer than this node's. It returns
@@ -179,18 +179,22 @@ func (store *Store) Merge(v nodeview.View, theirs api.Exchange) (events []journa
 			Weight:  o.Weight,
 			Reason:  o.Reason,
 		}
-		events = append(events, eventOf(order, o.By))
+		events = append(events, eventOf(v.Config, order, o.By))
 	}
 	return events, maintenance
 }
 
-func eventOf(order api.Order, by string) journal.Event {
+func eventOf(c *config.Config, order api.Order, by string) journal.Event {
 	e := journal.Event{
 		Kind:    journal.KindOperator,
 		Subject: order.Action,
 		To:      order.Service + " " + order.Real,
 		Reason:  order.Reason,
 		By:      by,
+	}
+	if _, real, err := desired.FindReal(c, order.Service, order.Real); err == nil && real.Name != "" {
+		e.To = order.Service + " " + real.String()
+		e.Name = real.Name
 	}
 	if order.Action == "weight" {
 		e.Detail = fmt.Sprintf("weight %d", order.Weight)

@@ -109,7 +109,7 @@ func trafficProblems(addf func(string, ...any), what string, s api.ServiceStatus
 	for _, r := range servers {
 		if r.Traffic.Fails() {
 			addf("%s: real server %s: %d %s%s",
-				what, r.Address, r.Traffic.Failed, failure, phrase.Remedy(r.Traffic.Remedy))
+				what, r.Label(), r.Traffic.Failed, failure, phrase.Remedy(r.Traffic.Remedy))
 		}
 	}
 }
