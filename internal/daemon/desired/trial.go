@@ -20,7 +20,7 @@ type Trial struct {
 	loaded map[uint32]bool // the marks of the paths that the kernel already has, for checks through a VIP
 }
 
-// NewTrial returns a Trial of the config c. Of running, it uses Config, Probes, Health, Overrides and Now.
+// NewTrial returns a Trial of the config c. Of running, it uses Probes, Health, Overrides and Now.
 func NewTrial(running Inputs, c *config.Config) *Trial {
 	t := &Trial{
 		in: Inputs{
@@ -34,15 +34,17 @@ func NewTrial(running Inputs, c *config.Config) *Trial {
 		loaded: make(map[uint32]bool),
 	}
 	// An ID doesn't include the check's options, so it can't tell whether two configs have the same check.
-	runningIDs := make(map[healthcheck.Target]string)
-	for _, target := range slices.Concat(running.Probes.Targets, running.Probes.VIPProbes) {
-		runningIDs[withoutID(target)] = target.ID
-	}
+	ids := make(map[healthcheck.Target]string)
 	for _, target := range slices.Concat(t.in.Probes.Targets, t.in.Probes.VIPProbes) {
-		if id, runs := runningIDs[withoutID(target)]; runs {
-			t.in.Health[target.ID] = running.Health[id]
-		} else {
-			t.isNew[target.ID] = true
+		ids[withoutID(target)] = target.ID
+		t.isNew[target.ID] = true
+	}
+	for _, targets := range [][]healthcheck.Target{running.Probes.Targets, running.Probes.VIPProbes} {
+		for _, target := range targets {
+			if id, shared := ids[withoutID(target)]; shared {
+				t.in.Health[id] = running.Health[target.ID]
+				delete(t.isNew, id)
+			}
 		}
 	}
 	for checkPath, mark := range t.in.Probes.marks {

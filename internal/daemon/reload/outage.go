@@ -3,7 +3,6 @@ package reload
 import (
 	"context"
 	"fmt"
-	"reflect"
 	"slices"
 	"time"
 
@@ -161,27 +160,22 @@ func (r *Reloader) blamePools(ctx context.Context, previous *config.Config, serv
 	if err != nil {
 		return blame{}
 	}
+	previous, current := changedParts(previous, running.Config)
 	was := listeners(previous)
-	now := listeners(running.Config)
-	sameSecrets := reflect.DeepEqual(previous.Secrets, running.Config.Secrets)
-	suspect := func(key ipvsctl.ServiceKey) bool {
-		if was[key] == nil || now[key] == nil || !services[now[key].Name] {
-			return false
-		}
-		return !sameSecrets || !reflect.DeepEqual(was[key], now[key])
-	}
+	now := listeners(current)
+	suspect := func(key ipvsctl.ServiceKey) bool { return was[key] != nil && now[key] != nil && services[now[key].Name] }
 	// The running config goes last, so that servers that are just recovering don't count against it.
 	before := r.tryAll(ctx, running, previous, suspect).Pools(nil)
 	couldWork := func(key ipvsctl.ServiceKey) bool { return suspect(key) && !fails(before[key]) }
-	after := r.tryAll(ctx, running, running.Config, couldWork).Pools(nil)
+	after := r.tryAll(ctx, running, current, couldWork).Pools(nil)
 	possibly := func(key ipvsctl.ServiceKey) bool { return couldWork(key) && fails(after[key]) }
 	certainly := func(key ipvsctl.ServiceKey) bool { return possibly(key) && before[key].Quorum == desired.QuorumMet }
 
 	const tooFew = "too few real servers of %s work"
-	if names := servicesAt(running.Config, certainly); len(names) > 0 {
+	if names := servicesAt(current, certainly); len(names) > 0 {
 		return blame{what: fmt.Sprintf(tooFew, phrase.Few(names)), certain: true}
 	}
-	return blame{what: phrase.IfSet(tooFew, phrase.Few(servicesAt(running.Config, possibly)))}
+	return blame{what: phrase.IfSet(tooFew, phrase.Few(servicesAt(current, possibly)))}
 }
 
 func fails(p desired.Pool) bool { return p.Below() || p.Unreached }

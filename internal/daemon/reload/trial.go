@@ -27,9 +27,8 @@ const (
 // fail them, and the names of the services that work now but would fall below their quorum. During an outage it returns
 // no such services, because the reload may be the repair.
 func (r *Reloader) tryChecks(ctx context.Context, next *config.Config) (warnings, belowQuorum []string, err error) {
-	current := r.State().Config
-	_, changed := config.Different(current, next)
-	if len(changed) == 0 && maps.Equal(current.Secrets, next.Secrets) {
+	current, next := changedParts(r.State().Config, next)
+	if len(next.Services) == 0 {
 		return nil, nil, nil
 	}
 	running, err := r.node.Pools(ctx)
@@ -57,9 +56,20 @@ func (r *Reloader) tryChecks(ctx context.Context, next *config.Config) (warnings
 		return warnings, nil, err
 	}
 	// The servers may have failed just now, in which case the running config would lose them too.
-	control := r.tryAll(ctx, running, running.Config, lost).Pools(running.Pools)
+	control := r.tryAll(ctx, running, current, lost).Pools(running.Pools)
 	lostByChange := func(key ipvsctl.ServiceKey) bool { return lost(key) && !control[key].Below() }
 	return warnings, servicesAt(next, lostByChange), nil
+}
+
+// changedParts returns copies of two configs without the services that are the same in both, so that a small change to
+// a large config is quick to try.
+func changedParts(old, next *config.Config) (was, now *config.Config) {
+	if !maps.Equal(old.Secrets, next.Secrets) { // any check may use them
+		return old, next
+	}
+	was, now = new(*old), new(*next)
+	was.Services, now.Services = config.Different(old, next)
+	return was, now
 }
 
 // tryAll returns a trial of the config c in which all checks at the wanted listeners have just been run.
