@@ -81,9 +81,11 @@ udp  203.0.113.7:36156        192.0.2.101:53           192.0.2.11:53            
 		"a client":        {client: "198.51.100.2", want: []int{0, 2}, sum: "1 connection, 1 template"},
 		"a network":       {client: "198.51.100.9/24", want: []int{0, 1, 2}, sum: "2 connections, 1 template"},
 		"a name": {
-			named: []netip.AddrPort{netip.MustParseAddrPort("192.0.2.12:8080"), netip.MustParseAddrPort("192.0.2.11:53")},
-			want:  []int{1, 3},
-			sum:   "2 connections, 0 templates",
+			named: []netip.AddrPort{
+				netip.MustParseAddrPort("192.0.2.12:8080"), netip.MustParseAddrPort("192.0.2.11:53"),
+			},
+			want: []int{1, 3},
+			sum:  "2 connections, 0 templates",
 		},
 		"all of it": {
 			real:    "192.0.2.11",

@@ -42,7 +42,7 @@ func (n Newcomers) Add(old, next *config.Config, probes *Probes, live ipvsctl.Li
 }
 
 // awaitsVIPTest reports whether a newcomer's test at the VIP may still pass or fail. upSince is when the server's
-// health checks came up. A test that can't tell, for example because of a router in between, keeps nobody waiting.
+// health checks came up. An inconclusive test, for example across a router, doesn't keep the server waiting.
 func awaitsVIPTest(test healthcheck.Verdict, upSince time.Time) bool {
 	switch {
 	case test.Status == healthcheck.Up, test.Status == healthcheck.Down, test.Reason == healthcheck.ReasonInvalid:

@@ -50,7 +50,8 @@ func TestRealServerWithAName(t *testing.T) {
 		wantEvent(t, n, journal.KindOperator)
 	})
 	withName("in all services", func(t *testing.T, n *testNode) {
-		machine, err := n.director.backend.Machine(t.Context(), api.MachineOrder{Action: "drain", Addresses: []string{"rs1"}})
+		order := api.MachineOrder{Action: "drain", Addresses: []string{"rs1"}}
+		machine, err := n.director.backend.Machine(t.Context(), order)
 		got := slicesx.Map(machine.Servers, func(s api.Server) string { return s.Service + " " + s.Real })
 		if want := []string{"web 192.0.2.11", "tls 192.0.2.11"}; err != nil || !slices.Equal(got, want) {
 			t.Errorf("drained %q, %v; want %q", got, err, want)

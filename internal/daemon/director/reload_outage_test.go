@@ -42,7 +42,7 @@ func verdictOf(t healthcheck.Target, passes bool) healthcheck.Verdict {
 	return healthcheck.Verdict{ID: t.ID, Status: healthcheck.Down, Reason: healthcheck.ReasonRefused}
 }
 
-// What the servers can be like: nothing listens on port 8080, or nothing works at all.
+// Arguments for setServers: every port but 8080 works, or none does.
 func serversWork(t healthcheck.Target) bool { return t.Address.Port() != 8080 }
 func serversFail(healthcheck.Target) bool   { return false }
 
@@ -99,7 +99,8 @@ func TestReloadThatLosesAQuorumNeedsForce(t *testing.T) {
 	}
 	for name, text := range changes {
 		withServers(t, name, func(t *testing.T, p *pairOfNodes) {
-			for _, request := range []api.ReconfigureRequest{{DryRun: true}, {}, {Pair: true, DryRun: true}, {Pair: true}} {
+			requests := []api.ReconfigureRequest{{DryRun: true}, {}, {Pair: true, DryRun: true}, {Pair: true}}
+			for _, request := range requests {
 				result := p.reloadTo(text, request)
 				if result.Applied || !mentions(result.Errors, "--force") {
 					t.Errorf("%+v: %+v, want a refusal", request, result)

@@ -163,7 +163,9 @@ func (r *Reloader) blamePools(ctx context.Context, previous *config.Config, serv
 	previous, current := changedParts(previous, running.Config)
 	was := listeners(previous)
 	now := listeners(current)
-	suspect := func(key ipvsctl.ServiceKey) bool { return was[key] != nil && now[key] != nil && services[now[key].Name] }
+	suspect := func(key ipvsctl.ServiceKey) bool {
+		return was[key] != nil && now[key] != nil && services[now[key].Name]
+	}
 	// The running config goes last, so that servers that are just recovering don't count against it.
 	before := r.tryAll(ctx, running, previous, suspect).Pools(nil)
 	couldWork := func(key ipvsctl.ServiceKey) bool { return suspect(key) && !fails(before[key]) }

@@ -43,7 +43,8 @@ func (r *Reloader) tryChecks(ctx context.Context, next *config.Config) (warnings
 	trial.Record(r.try(ctx, slicesx.Filter(checks, trial.IsNew)))
 	warnings = phrase.Abridge(trial.Failures(), maxFailures)
 	if untried := trial.Untried(); untried > 0 {
-		warnings = append(warnings, phrase.Count(untried, "new or changed health check")+" could not be tried in advance")
+		checks := phrase.Count(untried, "new or changed health check")
+		warnings = append(warnings, checks+" could not be tried in advance")
 	}
 
 	pools := trial.Pools(running.Pools)
