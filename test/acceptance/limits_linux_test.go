@@ -37,7 +37,7 @@ var limits = []limit{
 	},
 	{
 		columns:  "peak",
-		fits:     func(r recipe) bool { return r.checksAnswers() && r.proxies() && !r.swingsInAPeak() },
+		fits:     func(r recipe) bool { return r.movesInAPeak() && !r.swingsInAPeak() },
 		footnote: "A peak moves the address up to three times, which resets connections.",
 	},
 	{

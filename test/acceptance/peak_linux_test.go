@@ -28,13 +28,14 @@ const (
 
 // swingsInAPeak reports whether the preferred node can return before the tracker of the other one has failed too.
 func (r recipe) swingsInAPeak() bool {
-	return r.proxies() && r.checksAnswers() && r.router().Preempt && r.router().PreemptDelay == 0
+	return r.movesInAPeak() && r.router().Preempt && r.router().PreemptDelay == 0
 }
 
-// acceptsAnyAnswer reports whether the proxy's check only looks for a hang, so that a busy proxy keeps the VIP.
-func (r recipe) acceptsAnyAnswer() bool {
+// movesInAPeak reports whether a busy proxy fails its check. It doesn't if the check only looks for a hang.
+func (r recipe) movesInAPeak() bool {
 	var options healthcheck.HTTP
-	return r.check().Options.Decode(&options) == nil && slices.Contains(options.Expect.Status, healthcheck.AnyStatus)
+	anyAnswer := r.check().Options.Decode(&options) == nil && slices.Contains(options.Expect.Status, healthcheck.AnyStatus)
+	return r.proxies() && r.checksAnswers() && !anyAnswer
 }
 
 // mostSwings returns how often the timers let the address move in a time. Each round trip takes the timeouts of the
@@ -56,7 +57,7 @@ func (c *cell) peakAtProxies() {
 
 	cost := judge.Cost{Delay: visit}
 	during, after := c.on(c.master), c.on(c.master)
-	if c.checksAnswers() && !c.acceptsAnyAnswer() {
+	if c.movesInAPeak() {
 		cost.MovesBreak = true
 		during = c.onEither().withDetour(0, 3).within(peakSettles).but(judge.Impaired)
 		if !c.router().Preempt {
