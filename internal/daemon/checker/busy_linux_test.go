@@ -9,9 +9,8 @@ import (
 )
 
 func TestServerIsOnlyBusyWithOtherClientsAndAQueue(t *testing.T) {
-	node := testenv.NewNetns(t)
-	node.Batch("ip -batch -", "link set lo up", "address add 192.0.2.100/32 dev lo")
-	node.Do(t, func() {
+	testenv.NewNetns(t).Do(t, func() {
+		testenv.Must(t, testenv.SetUp("lo", "192.0.2.100/32"))
 		listener, err := net.Listen("tcp4", ":80")
 		testenv.Must(t, err)
 		t.Cleanup(func() { _ = listener.Close() })
