@@ -25,8 +25,10 @@ type fault struct {
 // without returns a script that removes the keys which a regular expression matches.
 func without(keys string) string { return "sed -Ei '/^(" + keys + ")/d' /etc/haldir/haldir.toml" }
 
+const noLinger = "sed -i '/^max_pause/d; /^linger/s/30s/0s/' /etc/haldir/haldir.toml"
+
 var faults = []fault{
-	{"run", without("linger|max_pause"), "failover", judge.Harmless, `after "failover", busy`},
+	{"run", noLinger, "failover", judge.Harmless, `after "failover", busy`},
 	{"run", without("max_pause"), "stall", judge.Prompt, "connection reset"},
 	{"run", "sed -i s/100ms/300ms/ /etc/haldir/haldir.toml", "crash", judge.Prompt, "the manual allows 361ms"},
 	{"status", "echo OK: web1 serves; exit", "backup-closed", judge.Truthful, "the pair is not redundant"},
