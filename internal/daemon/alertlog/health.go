@@ -227,7 +227,11 @@ func downCause(t config.Tracker, states *desired.TrackerStates) string {
 	case config.TrackService:
 		return "too few real servers are up"
 	}
-	return result(states.Health[t.Target()])
+	verdict := states.Health[t.Target()]
+	if verdict.Rising > 0 { // its last result is a pass
+		return "still recovering"
+	}
+	return result(verdict)
 }
 
 // effect describes what the trackers mean for this node's place in the election, such as "priority 90" or "cannot be
