@@ -20,7 +20,7 @@ func importText(text string) (*Result, error) {
 	return Import(fstest.MapFS{"a": {Data: []byte(text)}}, []Source{{Node: "lvs1", Path: "/a", Name: "a"}})
 }
 
-// If haldir sends another password than keepalived, both nodes become master.
+// If haldir sends a password that differs from keepalived's, both nodes become master.
 func TestLatin1CommentLeavesThePasswordAlone(t *testing.T) {
 	text, report := imported(t, latin1Comment+withPassword("grün"), nil)
 	wantAll(t, text, `authentication = "grün"`)

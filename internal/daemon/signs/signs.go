@@ -1,4 +1,4 @@
-// Package signs tells a server on this host that hangs from one that's busy, by what the kernel knows about its
+// Package signs distinguishes a hung server on this host from a busy one, using the kernel's view of its
 // connections and processes. Both keep new clients waiting, but a busy server attends to the ones it has.
 package signs
 
