@@ -41,7 +41,7 @@ func TestTrackerThatFailsOnlyOnTheSuccessorIsARisk(t *testing.T) {
 		}
 	}
 	onlyScript := Router{Trackers: r.Trackers[:1]}
-	if got := fmt.Sprint(Facts{}.Risks(onlyScript, passing, failing())); got != "[a tracker is down]" {
+	if got := fmt.Sprint(Facts{}.Risks(onlyScript, passing, failing())); got != "[a tracker or the host has a fault]" {
 		t.Errorf("a report without names: %s", got)
 	}
 	failedUnit := Member{Trackers: peermsg.Failing, Lack: hindrance.Of(hindrance.UnitFailed)}
