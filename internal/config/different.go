@@ -76,6 +76,7 @@ func (s *Service) equal(o *Service) bool {
 		s.FWMark == o.FWMark &&
 		slices.Equal(s.Marked, o.Marked) &&
 		s.Scheduler == o.Scheduler &&
+		s.DerivedScheduler == o.DerivedScheduler &&
 		s.Forward == o.Forward &&
 		slices.Equal(s.Sources, o.Sources) &&
 		s.Redirect == o.Redirect &&

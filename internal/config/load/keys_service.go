@@ -70,9 +70,12 @@ var serviceKeys = newSection("[[service]]",
 		preset: `"wlc"`,
 		sample: `"rr"`,
 		ptr:    ptrOf(func(s *config.Service) *string { return &s.Scheduler }),
+		value:  valueOf(digestedScheduler),
+		parts:  valueOf(shownScheduler),
 		help: `How the kernel picks a real server for each new connection. "wlc" picks the server with the fewest ` +
 			`connections relative to its weight, "rr" takes the servers in turn, and "mh" keeps each client address ` +
-			"on the same server. For a comparison of all the schedulers, see docs/ipvs.md.",
+			`on the same server. The default is "wrr" with one_packet, and "mh" with stateless. For a comparison ` +
+			"of all the schedulers, see docs/ipvs.md.",
 	},
 	key{
 		name:   "forward",

@@ -143,11 +143,12 @@ func TestLoadValues(t *testing.T) {
 				},
 			},
 			{
-				Name:      "dns",
-				VRRP:      "edge",
-				Protocol:  "udp",
-				Scheduler: "wlc",
-				Forward:   "tun",
+				Name:             "dns",
+				VRRP:             "edge",
+				Protocol:         "udp",
+				Scheduler:        "wrr",
+				DerivedScheduler: true,
+				Forward:          "tun",
 				Attributes: config.Attributes{
 					OnePacket: true,
 					Tunnel:    config.Tunnel{Type: "gue", Port: 6080, Checksum: "remote"},
