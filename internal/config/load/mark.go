@@ -180,6 +180,26 @@ func (doc *document) checkMark(b *serviceBlock) {
 	}
 }
 
+// checkMarkedPorts refuses a real server's port that a persistent firewall-mark service would ignore. A port in listen
+// is fine, because clients do reach it, and it gives the checks their port.
+func (doc *document) checkMarkedPorts(b *serviceBlock) {
+	if !b.isSet("fwmark") || b.Service.Persistence == 0 || !b.NAT() || len(b.Marked) == 0 {
+		return
+	}
+	for _, server := range b.Service.Servers() {
+		includes := func(r config.Range) bool { return r.FromPort <= server.Port && server.Port <= r.ToPort }
+		if server.Port != 0 && !slices.ContainsFunc(b.Marked, includes) {
+			doc.report.fault(b.at("fwmark"), problem{
+				message: fmt.Sprintf("with fwmark and persistence, the kernel keeps the port that a client "+
+					"connected to, so clients never reach port %d of %s", server.Port, server.Address),
+				legal: "real servers without a port, listening on the ports in listen; " +
+					"or only one of fwmark and persistence",
+			})
+			return
+		}
+	}
+}
+
 // checksThroughVIP reports whether any real server has a check with via = "vip".
 func (b *serviceBlock) checksThroughVIP() bool {
 	through := func(c config.Check) bool { return c.ThroughVIP }
