@@ -59,7 +59,7 @@ func TestReferenceHasTheModulesOfEachFeature(t *testing.T) {
 	slices.Sort(tunnelModules)
 	guardModules := slices.Concat(forwardguard.Modules(false /* ipv6 */), forwardguard.Modules(true /* ipv6 */)[1:])
 	want := [][]string{
-		append(serviceModules, "ip_vs_SCHEDULER"), {"ip_vs_pe_ENGINE"}, ruleModules, snatModules,
+		append(serviceModules, "ip_vs_SCHEDULER"), {"ip_vs_pe_ENGINE"}, ruleModules, snatModules, ftpModules,
 		vmacModules, anycastModules, lingerModules, ipvsLingerModules,
 		redirectModules, tunnelModules, gueModules, guardModules, socketModules, firewallModules,
 	}

@@ -23,6 +23,7 @@ var (
 	lingerModules     = []string{"nf_tables", "nft_dup_netdev", "inet_diag", "tcp_diag"}
 	ipvsLingerModules = []string{"nft_ct", "nft_dup_ipv4", "nft_dup_ipv6"}
 	redirectModules   = []string{"nf_tables", "nft_chain_nat", "nft_redir", "nft_fib_inet"}
+	ftpModules        = []string{config.FTPModule}
 	gueModules        = []string{"fou"}
 
 	// These modules are optional, because clients are served without them.
@@ -64,6 +65,9 @@ func (e kernelRules) requiredModules() requirements {
 	var r requirements
 	for _, s := range e.served {
 		r.addService(s)
+	}
+	if len(e.served) > 0 && e.Config.NeedsFTPModule() {
+		r.need("passive FTP", ftpModules...)
 	}
 	for _, v := range e.routers {
 		hasServices := slices.ContainsFunc(e.served, func(s config.Service) bool { return s.VRRP == v.Name })

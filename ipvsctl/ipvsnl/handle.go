@@ -225,14 +225,25 @@ func (l *link) addDests(ctx context.Context, table ipvsctl.LiveTable) error {
 // loadModule loads ip_vs with the program that the kernel itself uses. Since Linux 5.15 the kernel loads the module by
 // itself when a program asks for the netlink family. If loading fails, for example in a container, the family stays
 // missing, and the resulting error includes a remedy.
-func loadModule(ctx context.Context) {
+func loadModule(ctx context.Context) { _ = LoadModule(ctx, "ip_vs") }
+
+// LoadModule loads a kernel module with the program that the kernel itself uses. It's for modules that the kernel never
+// loads on demand, such as ip_vs_ftp.
+func LoadModule(ctx context.Context, name string) error {
 	modprobe, err := os.ReadFile("/proc/sys/kernel/modprobe")
 	if err != nil {
-		return
+		return fmt.Errorf("loading %s: %w", name, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	program := strings.TrimSpace(string(modprobe))
-	args := []string{program, "-q", "--", "ip_vs"}
-	_, _ = script.Run(ctx, script.Command{Args: args, User: "root"})
+	args := []string{program, "-q", "--", name}
+	result, err := script.Run(ctx, script.Command{Args: args, User: "root"})
+	switch {
+	case err != nil:
+		return fmt.Errorf("loading %s: %w", name, err)
+	case result.Exit != 0:
+		return fmt.Errorf("loading %s: %s exited with status %d", name, program, result.Exit)
+	}
+	return nil
 }

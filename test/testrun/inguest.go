@@ -29,7 +29,7 @@ var basePrograms = []string{
 
 // longPrograms are also copied for the long tests.
 var longPrograms = []string{
-	"install", "curl", "nginx", "haproxy", "keepalived",
+	"install", "curl", "nginx", "haproxy", "keepalived", "vsftpd",
 	"bird", "birdc", "/usr/lib/frr/zebra", "/usr/lib/frr/bfdd", "/usr/lib/frr/bgpd",
 }
 

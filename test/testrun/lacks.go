@@ -99,7 +99,7 @@ func (r *runner) checkRights() error {
 // requiredIfStrict lists what a strict run expects of this machine, besides root and the tools.
 const requiredIfStrict = "relay,guest,keepalived,frr,bird,firewall,nginx,haproxy,systemd,unbound,redis-server," +
 	"postfix,mariadbd,postgres,pgbouncer,prometheus,chromium,curl,patroni,conntrackd,man,jq,tcpdump,arping,cpio," +
-	"dig,openvpn,openssl,ping"
+	"dig,openvpn,openssl,ping,vsftpd"
 
 // requiredHere returns the environment variable that lists what tests on this machine's kernel may not skip for
 // lack of: what the machine has, plus requiredIfStrict in a strict run. The value changes when a tool is installed,

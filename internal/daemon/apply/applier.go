@@ -361,6 +361,7 @@ func (a *Applier) apply(ctx context.Context, w Work, sweep bool) Outcome {
 	out.GuardErr = a.guardForwarding(ctx, w, sweep)
 	out.SysctlErr = a.keepSysctls(w, sweep)
 	out.TimeoutErr = a.keepTimeouts(ctx, w, sweep)
+	out.FTPErr = a.loadFTPHelper(ctx, w, sweep)
 	out.NoSchedulers = a.applied.NoSchedulers
 	if sweep || !slices.Equal(w.Schedulers, a.last.Schedulers) {
 		out.NoSchedulers = a.missingSchedulers(w)

@@ -53,6 +53,8 @@ type Host interface {
 	Buckets(ctx context.Context) (uint32, error)
 	// Module returns the state of a kernel module. It never loads one.
 	Module(name string) (netif.ModuleState, error)
+	// LoadModule loads a kernel module that the kernel doesn't load on demand.
+	LoadModule(ctx context.Context, name string) error
 	// SyncBacklog reads how much data is queued in the sockets of the IPVS sync daemons that use this port.
 	SyncBacklog(port uint16) (ipvsctl.SyncBacklog, error)
 	// Connections calls fn with each entry in the IPVS connection table, until fn returns false or ctx is done.

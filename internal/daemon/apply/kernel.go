@@ -91,6 +91,10 @@ func (k *Kernel) Buckets(ctx context.Context) (uint32, error) {
 
 func (k *Kernel) Module(name string) (netif.ModuleState, error) { return netif.Module(name) }
 
+func (k *Kernel) LoadModule(ctx context.Context, name string) error {
+	return ipvsnl.LoadModule(ctx, name)
+}
+
 func (k *Kernel) SyncBacklog(port uint16) (ipvsctl.SyncBacklog, error) {
 	return ipvsnl.ReadSyncBacklog(port)
 }

@@ -3,10 +3,12 @@ package apply
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -151,6 +153,23 @@ func (a *Applier) missingSchedulers(w Work) (missing []string) {
 		a.schedulers[name] = err == nil
 	}
 	return missing
+}
+
+// loadFTPHelper loads the kernel's FTP helper if w needs it. After the first time, it only looks again in a sweep.
+func (a *Applier) loadFTPHelper(ctx context.Context, w Work, sweep bool) error {
+	switch {
+	case !w.FTP:
+		return nil
+	case a.last.FTP && !sweep:
+		return a.applied.FTPErr
+	case isInKernel(a.host, config.FTPModule):
+		return nil
+	}
+	if err := a.host.LoadModule(ctx, config.FTPModule); err != nil {
+		return fmt.Errorf("%w%s", err, phrase.Remedyf(
+			"run modprobe %s (for a container, on its host), and list it in /etc/modules-load.d", config.FTPModule))
+	}
+	return nil
 }
 
 // Owned returns a function that reports whether an IPVS service belongs to haldir, even if the service isn't in the

@@ -22,6 +22,7 @@ type Work struct {
 	Forwarding []forwardguard.Interface // where Sysctls turns on forwarding
 	Timeouts   ipvsctl.Timeouts
 	Schedulers []string // the IPVS schedulers of all configured services, even on a backup
+	FTP        bool     // a service needs config.FTPModule, even on a backup
 	Generation uint64   // increases with each change; zero means that there's no work yet
 }
 
@@ -53,6 +54,8 @@ type Outcome struct {
 	// GuardErr is set if the rules that restrict forwarding couldn't be set. Clients are served without them, so Err
 	// leaves it out, or it would make every reload fail.
 	GuardErr error
+	// FTPErr is set if the FTP helper couldn't be loaded. Other services work without it, so Err leaves it out too.
+	FTPErr error
 }
 
 // failedFor reports whether setting up the target's VIP or its interface failed.

@@ -34,6 +34,7 @@ type Index struct {
 	// Elsewhere holds the VIPs that are on a different interface than their [[vrrp]] block's, by block name.
 	Elsewhere  map[string][]netif.Address
 	Schedulers []string      // the IPVS schedulers that the services use, sorted
+	FTP        bool          // the result of config.Config.NeedsFTPModule
 	Enforces   bool          // at least one virtual router has hmac = "enforce"
 	Interval   time.Duration // the shortest advert interval in Own; zero if Own is empty
 	// Lingering lists the IPVS services whose connections can finish on the old master after a handover, and
@@ -88,6 +89,7 @@ func NewIndex(c *config.Config) *Index {
 		x.Schedulers = slicesx.Include(x.Schedulers, c.Services[i].Scheduler)
 	}
 	slices.Sort(x.Schedulers)
+	x.FTP = c.NeedsFTPModule()
 	x.Reals = sync.OnceValue(func() []netip.Addr { return remoteReals(c) })
 
 	for i, v := range x.Routers {

@@ -399,6 +399,14 @@ func (h *Host) Module(name string) (netif.ModuleState, error) {
 	return netif.ModuleLoaded, nil
 }
 
+// LoadModule fails for the modules in NoModules. All others count as loaded already.
+func (h *Host) LoadModule(_ context.Context, name string) error {
+	if state, _ := h.Module(name); state == netif.ModuleAbsent {
+		return fmt.Errorf("there is no module %s", name)
+	}
+	return nil
+}
+
 func (h *Host) SyncBacklog(port uint16) (ipvsctl.SyncBacklog, error) {
 	return ipvsctl.SyncBacklog{Sockets: 2, Unread: uint64(port), Lost: 3}, nil
 }

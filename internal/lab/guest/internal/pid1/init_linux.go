@@ -65,13 +65,16 @@ func run() error {
 }
 
 // loadModules loads ip_vs, its schedulers, the drivers for the virtio-serial port and further modules, with their
-// dependencies.
+// dependencies. It leaves out the FTP helper and the SIP engine, because they'd hide whether haldir loads them and the
+// conntrack modules that they bring along.
 func loadModules(further []string) error {
 	args := append([]string{"-a", "virtio_pci", "virtio_console", "ip_vs"}, further...)
 	files, _ := filepath.Glob("/lib/modules/*/kernel/net/netfilter/ipvs/*.ko") // fails only for an invalid pattern
 	for _, file := range files {
 		module := strings.TrimSuffix(filepath.Base(file), ".ko")
-		args = append(args, module)
+		if module != "ip_vs_ftp" && module != "ip_vs_pe_sip" {
+			args = append(args, module)
+		}
 	}
 	if out, err := exec.Command("/sbin/modprobe", args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("loading kernel modules: %w: %s", err, out)
