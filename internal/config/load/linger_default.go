@@ -23,7 +23,7 @@ func (l *loader) deriveLingers() {
 	for i := range c.Services {
 		s := &c.Services[i]
 		listeners += max(len(s.Listen), len(s.Marked))
-		if s.Protocol == "tcp" && !l.directsAndServes && l.linger.Obstacle(s) == "" {
+		if s.Protocol == "tcp" && l.linger.Obstacle(s) == "" {
 			balancesTCP[s.VRRP] = true
 		}
 	}

@@ -206,9 +206,10 @@ func TestLoadValues(t *testing.T) {
 				Real:        []config.Real{{Address: netip.MustParseAddr("10.1.0.13"), Port: 0, Weight: 1}},
 			},
 		},
-		API:      config.API{Socket: "/run/haldir/other.sock"},
-		MarkBase: 0x48410000,
-		Files:    []string{"testdata/good/everything.toml"},
+		API:        config.API{Socket: "/run/haldir/other.sock"},
+		MarkBase:   0x48410000,
+		OwnServers: []netip.Addr{netip.MustParseAddr("10.1.0.2")},
+		Files:      []string{"testdata/good/everything.toml"},
 		HostValues: config.HostValues{
 			Node: "lvs2",
 			Templates: map[string]string{

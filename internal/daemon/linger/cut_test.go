@@ -1,6 +1,7 @@
 package linger
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -24,6 +25,7 @@ func TestCutCountsWhatDoesNotContinue(t *testing.T) {
 		"units, which forbid a linger": {[]change{noLinger, withUnits}, handed{Cut: 5}},
 		"local server":                 {[]change{localServer}, handed{Cut: 3, KeptBy: "[connection_sync]"}},
 		"local server, and no linger":  {[]change{localServer, noLinger}, handed{Cut: 5}},
+		"this node is a real server":   {[]change{ownServer, noLinger}, handed{Cut: 5}},
 		"only another service lingers": {
 			[]change{secondService, localServer}, handed{Cut: 3, KeptBy: "[connection_sync]"},
 		},
@@ -111,5 +113,20 @@ func TestFailbackRecommendsALingerOnlyIfItWouldHelp(t *testing.T) {
 		if got := (State{}).CutElsewhere(v, v.Routers[0]); got != test.want {
 			t.Errorf("%s: %+v, want %+v", name, got, test.want)
 		}
+	}
+}
+
+func ownServer(c *config.Config) { c.OwnServers = []netip.Addr{c.Services[0].Real[0].Address} }
+
+func TestLingerIsNotAdvisedIfTheOtherNodeIsARealServer(t *testing.T) {
+	p := newDirectors(t, noLinger)
+	p.move()
+	v := p.old.view
+	v.Peers[0].RealServerAddrs = []netip.Addr{v.Config.Services[0].Real[1].Address}
+	if got := p.old.Cut(v, &v.Routers[0], Open{Balanced: map[string]int{"web": 3}}); got.Cut != 3 || got.KeptBy != syncKey {
+		t.Errorf("a failover: %+v", got)
+	}
+	if got := CutElsewhere(v, v.Routers[0]); got.KeptBy != syncKey {
+		t.Errorf("a failback: %+v", got)
 	}
 }
