@@ -148,7 +148,8 @@ func timersOf(cfg *config.Config, elections []simulate.Outcome) Timers {
 	// connections.
 	stateful := slices.ContainsFunc(cfg.Services, func(s config.Service) bool { return !s.Stateless })
 	lacksSync := stateful && cfg.Sync == nil
-	timers.Forgets = len(cfg.Services) == 0 || lacksSync
+	translatesToItself := len(cfg.OwnServers) > 0 && slices.ContainsFunc(cfg.Services, config.Service.SNAT)
+	timers.Forgets = len(cfg.Services) == 0 || lacksSync || translatesToItself
 	timers.Linger = lingerOf(cfg)
 	timers.MayLinger = slices.ContainsFunc(cfg.VRRP, func(v config.VRRP) bool { return v.LingerDerived })
 	return timers

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"hash/crc32"
 	"net/netip"
+	"slices"
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
@@ -44,7 +45,10 @@ const (
 type pool struct {
 	servers map[ipvsctl.DestKey]membership // a server that isn't listed counts as removed
 	dests   []ipvsctl.Dest                 // the real servers in the desired IPVS table
-	drained bool                           // enough time has passed since the takeover for any earlier drain to be over
+	// unusable lists this node's own servers if the service uses snat. The kernel drops the packets of a learned
+	// connection to one of them, so its client would hang.
+	unusable []netip.Addr
+	drained  bool // enough time has passed since the takeover for any earlier drain to be over
 }
 
 // Bind returns a Binding for the selected services. The table is the desired IPVS table, and must already have been
@@ -65,6 +69,9 @@ func (s Selection) Bind(v nodeview.View, table ipvsctl.Table) *Binding {
 			servers: make(map[ipvsctl.DestKey]membership),
 			dests:   dests[key],
 			drained: v.Now.Sub(role.Since) >= service.Pool.Drain,
+		}
+		if service.SNAT() {
+			p.unusable = v.Config.OwnServers
 		}
 		entries := v.Pools[key].Entries
 		here := service.At(listen)
@@ -88,7 +95,7 @@ func (s Selection) Bind(v nodeview.View, table ipvsctl.Table) *Binding {
 
 // Select implements connsync.Copy.Select. It picks the connections that were learned through the sync. If a
 // connection's real server has failed, or was removed and has had time to drain, Select sets MoveTo to a server in the
-// pool.
+// pool. It ends a TCP connection that the kernel would only drop; see pool.unusable.
 func (b *Binding) Select(c ipvsctl.Connection) (connsync.Service, bool) {
 	l, found := b.selection.copied(c)
 	if !found || !c.Learned {
@@ -99,6 +106,12 @@ func (b *Binding) Select(c ipvsctl.Connection) (connsync.Service, bool) {
 		return l.Service, true
 	}
 	state := p.membershipOf(c.Dest)
+	if slices.Contains(p.unusable, c.Dest.Addr()) {
+		if c.Protocol == ipvsctl.TCP {
+			return l.Reset(c), true
+		}
+		state = failed
+	}
 	if state == failed || (state == removed && p.drained) {
 		l.MoveTo = p.choose(c)
 	}
@@ -121,7 +134,8 @@ func (p pool) membershipOf(server netip.AddrPort) membership {
 func (p pool) choose(c ipvsctl.Connection) netip.AddrPort {
 	usable := slicesx.Filter(p.dests, func(d ipvsctl.Dest) bool {
 		address := d.Key.Address
-		return d.Weight > 0 && !address.IsLoopback() && address.Is6() == c.Client.Addr().Is6()
+		reachable := !address.IsLoopback() && !slices.Contains(p.unusable, address)
+		return d.Weight > 0 && reachable && address.Is6() == c.Client.Addr().Is6()
 	})
 	var total uint32
 	for _, d := range usable {

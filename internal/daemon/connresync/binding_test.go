@@ -8,6 +8,8 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/forwarding"
+	"github.com/haldir-lb/haldir/internal/linux/connsync"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -84,5 +86,34 @@ func TestMovedFlowsFollowTheWeights(t *testing.T) {
 	}
 	if n := flows[netip.AddrPortFrom(heavy, 53)]; len(flows) != 2 || n < 700 || n > 800 {
 		t.Errorf("got %v, want three quarters at %s, and the port of the service", flows, heavy)
+	}
+}
+
+func TestSNATFlowsToTheNewMastersOwnServerDoNotHang(t *testing.T) {
+	for protocol, name := range map[ipvsctl.Protocol]string{ipvsctl.TCP: "tcp", ipvsctl.UDP: "udp"} {
+		c := configtest.ConnectionSync("lvs1")
+		s := &c.Services[0]
+		s.Forward, s.Protocol = forwarding.SNAT, name
+		own, other := desired.DestKey(s.Real[0], s.Listen[0]), desired.DestKey(s.Real[1], s.Listen[0])
+		c.OwnServers = []netip.Addr{own.Address}
+		v := viewOf(c, vrrp.Master)
+		dests := []ipvsctl.Dest{{Key: own, Weight: 100}, {Key: other, Weight: 1}}
+		table := ipvsctl.Table{{Key: desired.ServiceKey(*s, s.Listen[0]), Dests: dests}}
+		b := Select(v, desired.Lingering{}).Bind(v, table)
+		got, _ := b.Select(ipvsctl.Connection{
+			Protocol: protocol,
+			Client:   netip.MustParseAddrPort("198.51.100.7:40000"),
+			Virtual:  s.Listen[0],
+			Dest:     netip.AddrPortFrom(own.Address, own.Port),
+			State:    "ESTABLISHED",
+			Learned:  true,
+		})
+		want := connsync.Service{Forward: ipvsctl.DR, MoveTo: s.Listen[0]}
+		if protocol == ipvsctl.UDP {
+			want = connsync.Service{Forward: ipvsctl.NAT, MoveTo: netip.AddrPortFrom(other.Address, other.Port)}
+		}
+		if got != want {
+			t.Errorf("%s: got %+v, want %+v", name, got, want)
+		}
 	}
 }

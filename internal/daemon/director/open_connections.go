@@ -24,7 +24,7 @@ func countByRouter(
 	routerAt := make(map[netip.Addr]string)
 	services := make(map[netip.Addr]relay.Ports)
 	for _, router := range routers {
-		counts[router.Name] = linger.Open{Balanced: make(map[string]int)}
+		counts[router.Name] = linger.Open{Balanced: make(map[string]int), Translated: make(map[netip.Addr]int)}
 		for _, ip := range router.VIPs() {
 			routerAt[ip] = router.Name
 			services[ip] = desired.ServicePorts(c.Services, ip)
@@ -50,6 +50,11 @@ func countByRouter(
 		if wanted && desired.ProtocolOf(s) == ipvsctl.TCP {
 			service, _ := live.Find(desired.ServiceKey(*s, listen))
 			open.Balanced[s.Name] += int(desired.TCPTraffic(service).Open)
+			for _, dest := range service.Dests {
+				if s.SNAT() {
+					open.Translated[dest.Key.Address] += int(dest.ActiveConns)
+				}
+			}
 		}
 	}
 	return counts, nil

@@ -9,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -123,10 +124,30 @@ func TestLingerIsNotAdvisedIfTheOtherNodeIsARealServer(t *testing.T) {
 	p.move()
 	v := p.old.view
 	v.Peers[0].RealServerAddrs = []netip.Addr{v.Config.Services[0].Real[1].Address}
-	if got := p.old.Cut(v, &v.Routers[0], Open{Balanced: map[string]int{"web": 3}}); got.Cut != 3 || got.KeptBy != syncKey {
+	open := Open{Balanced: map[string]int{"web": 3}}
+	if got := p.old.Cut(v, &v.Routers[0], open); got.Cut != 3 || got.KeptBy != syncKey {
 		t.Errorf("a failover: %+v", got)
 	}
-	if got := CutElsewhere(v, v.Routers[0]); got.KeptBy != syncKey {
+	if got := p.old.CutElsewhere(v, v.Routers[0]); got.KeptBy != syncKey {
+		t.Errorf("a failback: %+v", got)
+	}
+}
+
+func TestSyncDoesNotKeepSNATConnectionsToEitherMaster(t *testing.T) {
+	snat := func(c *config.Config) { c.Services[0].Forward = forwarding.SNAT }
+	p := newDirectors(t, noLinger, withSync, ownServer, snat)
+	p.move()
+	v := p.old.view
+	own, successor := v.Config.OwnServers[0], v.Config.Services[0].Real[1].Address
+	v.Peers[0].RealServerAddrs = []netip.Addr{successor}
+	open := Open{
+		Balanced:   map[string]int{"web": 7},
+		Translated: map[netip.Addr]int{own: 1, successor: 2, netip.MustParseAddr("192.0.2.77"): 4},
+	}
+	if got := p.old.Cut(v, &v.Routers[0], open); got.Cut != 3 || got.KeptBy != drKey {
+		t.Errorf("a failover: %+v", got)
+	}
+	if got := p.old.CutElsewhere(v, v.Routers[0]); got.Uncounted == "" || got.KeptBy != drKey {
 		t.Errorf("a failback: %+v", got)
 	}
 }

@@ -20,6 +20,14 @@ type Service struct {
 	MoveTo netip.AddrPort
 }
 
+// Reset returns s changed so that the entry hands the flow's packets to this host unchanged. The host has no socket for
+// them, so it resets the connection.
+func (s Service) Reset(c ipvsctl.Connection) Service {
+	s.Forward = ipvsctl.DR
+	s.MoveTo = c.Virtual
+	return s
+}
+
 // The format of version 1, from net/netfilter/ipvs/ip_vs_sync.c.
 const (
 	version    = 1
