@@ -24,6 +24,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"runtime"
 	"slices"
 	"sync"
@@ -192,7 +193,7 @@ func (a *Applier) Outcome() Outcome {
 }
 
 // Troubles returns a channel that receives a value whenever the errors or the missing schedulers in the Outcome change,
-// including when they go away.
+// including when they go away. It does the same for Outcome.Unloaded, which another node may be waiting for.
 func (a *Applier) Troubles() <-chan struct{} { return a.trouble }
 
 // Wait blocks until the Work with this generation, or a later one, has been applied, and returns the outcome. It
@@ -366,6 +367,9 @@ func (a *Applier) apply(ctx context.Context, w Work, sweep bool) Outcome {
 	if sweep || !slices.Equal(w.Schedulers, a.last.Schedulers) {
 		out.NoSchedulers = a.missingSchedulers(w)
 	}
+	if errors.Join(out.TableErr, out.Table.Err(), out.AddressErr, out.Addresses.Err()) == nil {
+		out.Unloaded = w.State.Unloaded
+	}
 	out.At = time.Now()
 	out.Drift = a.table.drift
 	return out
@@ -406,7 +410,7 @@ func (a *Applier) publish(outcome Outcome) {
 	a.logOps(ops, outcome.Table.Failed)
 	failuresChanged := a.logFailures(before.Err(), outcome.Err())
 	schedulersChanged := !slices.Equal(before.NoSchedulers, outcome.NoSchedulers)
-	if failuresChanged || schedulersChanged {
+	if failuresChanged || schedulersChanged || !maps.Equal(before.Unloaded, outcome.Unloaded) {
 		syncx.Wake(a.trouble)
 	}
 }

@@ -271,3 +271,28 @@ func settle(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
+
+func TestRouterOnlyCountsAsUnloadedOnceTheKernelHasRemovedItsServices(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host := applytest.NewHost()
+		a := applierOf(t, host)
+		defer startApplier(t, a)()
+		w := workWithServices(1)
+		a.Set(w)
+		settle(time.Second)
+
+		host.FakeTable.Refuse(func(ipvsctl.Op) error { return ipvsctl.ErrNoModule })
+		w.Generation++
+		w.State.Table, w.State.Unloaded = nil, map[string]bool{"edge": true}
+		a.Set(w)
+		settle(time.Second)
+		if a.Outcome().Unloaded["edge"] {
+			t.Error("it counts as unloaded while the service is still there")
+		}
+		host.FakeTable.Refuse(func(ipvsctl.Op) error { return nil })
+		settle(2 * SweepEvery)
+		if !a.Outcome().Unloaded["edge"] {
+			t.Error("it doesn't count as unloaded")
+		}
+	})
+}

@@ -41,6 +41,8 @@ type Outcome struct {
 	Sync           ipvsctl.SyncResult
 	// Drift describes the last time that haldir undid another program's changes to the IPVS table.
 	Drift Drift
+	// Unloaded is desired.State.Unloaded once the kernel has no more of those routers' VIPs and IPVS services.
+	Unloaded map[string]bool
 	// NoSchedulers lists the schedulers in Work.Schedulers that the kernel cannot load.
 	NoSchedulers []string
 	// Each of these errors means that a whole kind of object couldn't be read or changed. Failures of individual

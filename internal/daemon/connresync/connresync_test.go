@@ -126,3 +126,17 @@ func TestSelectionHasOnlyTheEntriesOfOwnServices(t *testing.T) {
 		t.Error("a backup has to copy its services only while they linger")
 	}
 }
+
+func TestNodeThatIsARealServerCopiesOnceMoreAsItLeaves(t *testing.T) {
+	for _, serves := range []bool{false, true} {
+		c := configtest.ConnectionSync("lvs1")
+		if serves {
+			c.OwnServers = []netip.Addr{c.Services[0].Real[0].Address}
+		}
+		s, _ := Schedule{}.Advance(viewOf(c, vrrp.Master))
+		s, first := s.Advance(viewOf(c, vrrp.Leaving))
+		if _, second := s.Advance(viewOf(c, vrrp.Leaving)); first.Send != serves || second.Send {
+			t.Errorf("as a real server: %v, the work is %+v and then %+v", serves, first, second)
+		}
+	}
+}

@@ -19,8 +19,10 @@
 package connresync
 
 import (
+	"slices"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/timex"
@@ -39,6 +41,7 @@ type Schedule struct {
 
 	receivers map[string]receiver // the other nodes, by peermsg.Message.RunID
 	masters   int                 // for how many virtual routers and anycast blocks this node holds the VIPs
+	leaving   int                 // how many of its virtual routers are giving way to a new master
 
 	bindDue   time.Time     // when to repeat the copy to this node's own kernel; zero for never
 	bindPause time.Duration // the delay before that repeat; zero until the first copy after a takeover has finished
@@ -87,12 +90,20 @@ func (s Schedule) Advance(v nodeview.View) (Schedule, Work) {
 		if role.State.Holds() || role.Anycast {
 			next.masters++
 		}
+		if role.GivesWay() {
+			next.leaving++
+		}
 	}
 	tookOver := next.masters > s.masters
 	if tookOver {
 		next.bindPause = 0
 	}
 	work := Work{Send: timex.Reached(next.Due, v.Now), Bind: tookOver || timex.Reached(next.bindDue, v.Now)}
+	// A node that's also a real server can't linger, so its newest connections depend on one last copy. With snat, that
+	// copy would only revive the entries that the successor resets.
+	if next.leaving > s.leaving && len(v.Config.OwnServers) > 0 {
+		work.Send = work.Send || !slices.ContainsFunc(v.Config.Services, config.Service.SNAT)
+	}
 	if work.Bind {
 		next.bindDue = time.Time{}
 	}

@@ -51,6 +51,8 @@ type Inputs struct {
 	Now      time.Time
 	// Directors lists the other nodes' addresses, so that real servers that are also nodes can be recognized.
 	Directors []netip.Addr
+	// NodeServers says more about those real servers, by the name of each router whose VIPs this node holds.
+	NodeServers map[string]NodeServers
 	// Probes and Routers are NewProbes(Config) and Config.Routers(). Compute derives them itself if they're nil.
 	Probes  *Probes
 	Routers []config.VRRP
@@ -79,6 +81,9 @@ type State struct {
 	// Untouched holds the IPVS services that must be left as they are in the kernel, either because their router's role
 	// isn't decided yet, or because they belong to a removed anycast VIP that's lingering.
 	Untouched map[ipvsctl.ServiceKey]bool
+	// Unloaded holds the names of the routers that have neither VIPs nor IPVS services in this state, apart from
+	// services with LoadAlways. It's nil unless this node is also a real server.
+	Unloaded map[string]bool
 	// Announce holds the VIPs to announce with gratuitous ARP or neighbor advertisements, and when to do so.
 	Announce map[arp.Target]arp.Schedule
 	// Epochs holds the Role.Epoch of each announced VIP. When it changes, as in a takeover, the announcements start
@@ -117,17 +122,11 @@ func Compute(in Inputs) State {
 		Table:      make(ipvsctl.Table, 0, len(in.Config.Services)),
 	}
 
-	elsewhere := make(map[string]bool) // the routers that only other nodes run
-	// handovers holds the routers whose IPVS services may currently be loaded on two nodes.
-	handovers := make(map[string]bool)
+	routers := in.routersByName()
 	for _, v := range in.Routers {
 		role := in.Roles[v.Name]
-		elsewhere[v.Name] = !v.RunsHere()
-		end := handoverEnd(v, role, in.Now)
-		handingOver := !end.IsZero()
-		if handingOver && len(in.Directors) > 0 {
-			handovers[v.Name] = true
-			d.Next = timex.Earlier(d.Next, end)
+		if len(in.Directors) > 0 {
+			d.Next = timex.Earlier(d.Next, handoverEnd(v, role, in.Now))
 		}
 		d.addLink(v, role)
 		if role.Holds() {
@@ -157,16 +156,13 @@ func Compute(in Inputs) State {
 		d.Failed = append(d.Failed, failedDests(&s, listen, pool)...)
 		d.Next = timex.Earlier(d.Next, pool.Next)
 
-		runsHere := !elsewhere[router]
+		runsHere := routers[router] == nil || routers[router].RunsHere()
 		shutDown := role.Reason == vrrp.ReasonShutdown
 		preloaded := s.LoadAlways && runsHere && !shutDown
 		switch {
 		case in.serves(router, key) || preloaded:
 			loaded := service(&s, listen, pool)
-			// With LoadAlways, backups have the service loaded too, just as two nodes do during a handover.
-			if handovers[router] || s.LoadAlways {
-				pauseDirectors(loaded.Dests, in.Directors)
-			}
+			in.avoidLoops(loaded.Dests, &s, listen, routers[router])
 			d.Table = append(d.Table, loaded)
 			d.Marks = append(d.Marks, marks(s, listen)...)
 		case runsHere && !role.Decided:
@@ -183,6 +179,7 @@ func Compute(in Inputs) State {
 		skipDrained(&d.Table[i])
 		fitWeights(&d.Table[i])
 	}
+	d.Unloaded = in.unloaded(d.Table)
 	d.NoTrack = in.noTrack()
 	if !in.stopped() {
 		d.Table = append(d.Table, in.Probes.Paths...)

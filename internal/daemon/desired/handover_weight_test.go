@@ -47,6 +47,7 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 		config *config.Config
 		role   Role
 		peers  []netip.Addr
+		known  NodeServers
 		want   map[netip.Addr]uint32
 		next   time.Time
 	}{
@@ -57,6 +58,33 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 			peers:  []netip.Addr{peer},
 			want:   map[netip.Addr]uint32{own: 5, peer: 0, third: 5},
 			next:   now.Add(4 * time.Second),
+		},
+		{
+			name:   "a new master, after one node has unloaded",
+			config: pool(own, peer, third),
+			role:   masterFor(time.Second),
+			peers:  []netip.Addr{peer, third},
+			known:  NodeServers{Unloaded: []netip.Addr{third}},
+			want:   map[netip.Addr]uint32{own: 5, peer: 0, third: 5},
+			next:   now.Add(4 * time.Second),
+		},
+		{
+			name:   "one that leaves for an unknown successor",
+			config: pool(own, peer),
+			role:   Role{State: vrrp.Leaving, Decided: true},
+			peers:  []netip.Addr{peer},
+			known:  NodeServers{Unloaded: []netip.Addr{peer}},
+			want:   map[netip.Addr]uint32{own: 5, peer: 0},
+			next:   now.Add(time.Second),
+		},
+		{
+			name:   "one that leaves for a known successor",
+			config: pool(own, peer, third),
+			role:   Role{State: vrrp.Leaving, Decided: true},
+			peers:  []netip.Addr{peer, third},
+			known:  NodeServers{Successor: []netip.Addr{peer}},
+			want:   map[netip.Addr]uint32{own: 0, peer: 5, third: 0},
+			next:   now.Add(time.Second),
 		},
 		{
 			name:   "after the exchange",
@@ -108,7 +136,13 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got := Compute(Inputs{Config: tt.config, Roles: edgeRole(tt.role), Now: now, Directors: tt.peers})
+			got := Compute(Inputs{
+				Config:      tt.config,
+				Roles:       edgeRole(tt.role),
+				Now:         now,
+				Directors:   tt.peers,
+				NodeServers: map[string]NodeServers{"edge": tt.known},
+			})
 			if len(got.Table) != 1 || len(got.Table[0].Dests) != len(tt.want) {
 				t.Fatalf("table %+v, want a service with %d destinations", got.Table, len(tt.want))
 			}

@@ -28,6 +28,9 @@ type Probes struct {
 	// holds their IDs. markFailuresAtVIP decides whether a failure takes a server out of its pool.
 	VIPProbes  []healthcheck.Target
 	IsVIPProbe map[string]bool
+	// testedAtVIP holds the addresses of the servers in VIPProbes, and skipped the IDs that Without has removed.
+	testedAtVIP map[netip.Addr]bool
+	skipped     map[string]bool
 	// marks holds the firewall mark of each IPVS path that checks through a VIP take.
 	marks map[path]uint32
 	// Paths holds the firewall-mark services that steer each check through a VIP to its real server.
@@ -54,12 +57,13 @@ type checkedReal struct {
 // NewProbes returns the checks for a config, plus those of any removed real servers that are still draining.
 func NewProbes(cfg *config.Config, removed ...RemovedDest) *Probes {
 	p := &Probes{
-		ids:        make(map[healthcheck.Target]string),
-		Users:      make(map[string][]string),
-		RealNames:  make(map[string]string),
-		Tracked:    make(map[string]bool),
-		IsVIPProbe: make(map[string]bool),
-		reals:      make(map[listener][]checkedReal),
+		ids:         make(map[healthcheck.Target]string),
+		Users:       make(map[string][]string),
+		RealNames:   make(map[string]string),
+		Tracked:     make(map[string]bool),
+		IsVIPProbe:  make(map[string]bool),
+		testedAtVIP: make(map[netip.Addr]bool),
+		reals:       make(map[listener][]checkedReal),
 	}
 	nameUses := make(map[string]int)
 	p.addPaths(cfg)
@@ -209,7 +213,7 @@ func (p *Probes) TargetsOf(s config.Service, real config.Real, listen netip.Addr
 }
 
 // Has reports whether there is a target with that ID.
-func (p *Probes) Has(id string) bool { return len(p.Users[id]) > 0 }
+func (p *Probes) Has(id string) bool { return len(p.Users[id]) > 0 && !p.skipped[id] }
 
 // JudgeReal combines the verdicts of a real server's health checks according to the service's healthy_when setting.
 // health is keyed by target ID. The status may be empty if there's no verdict yet.
@@ -263,7 +267,7 @@ func (p *Probes) TargetsOfAddress(cfg *config.Config, wanted netip.AddrPort) []h
 				continue
 			}
 			targets := p.TargetsOf(*s, real, listen)
-			if atVIP, ok := reachTarget(s, &real, listen); ok {
+			if atVIP, ok := reachTarget(s, &real, listen); ok && !p.skipped[atVIP.ID] {
 				targets = append(targets, atVIP)
 			}
 			for _, t := range targets {

@@ -9,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/forwarding"
 	"github.com/haldir-lb/haldir/internal/linux/vipprobe"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
@@ -59,6 +60,7 @@ func (p *Probes) addReach(s *config.Service, real *config.Real, listen netip.Add
 	}
 	if !p.IsVIPProbe[t.ID] {
 		p.IsVIPProbe[t.ID] = true
+		p.testedAtVIP[real.Address] = true
 		p.VIPProbes = append(p.VIPProbes, t)
 	}
 	p.addUser(t.ID, s.Name)
@@ -68,10 +70,21 @@ func (p *Probes) addReach(s *config.Service, real *config.Real, listen netip.Add
 // ReachOf returns the ID of the check that tests whether s.Real[i] answers at a listener's VIP, or "" if there's none.
 func (p *Probes) ReachOf(s *config.Service, i int, listen netip.AddrPort) string {
 	reals := p.reals[listener{s.Name, listen}]
-	if len(reals) == len(s.Real) {
+	if len(reals) == len(s.Real) && !p.skipped[reals[i].reach] {
 		return reals[i].reach
 	}
 	return ""
+}
+
+// Without returns p without the tests at the VIP that have these IDs; see Inputs.Untestable.
+func (p *Probes) Without(ids map[string]bool) *Probes {
+	if len(ids) == 0 {
+		return p
+	}
+	fewer := *p
+	fewer.skipped = ids
+	fewer.VIPProbes = slicesx.Filter(p.VIPProbes, func(t healthcheck.Target) bool { return !ids[t.ID] })
+	return &fewer
 }
 
 // Answers interprets the verdict of a check that tests whether a real server answers at the VIP. A timeout becomes

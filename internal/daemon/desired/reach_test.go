@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/vipprobe"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/ipvsctl"
+	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // The IDs of the tests at the virtual address in configtest.Pair.
@@ -115,6 +116,41 @@ func TestPoolIsUnreachedUnlessClientsGetThrough(t *testing.T) {
 		}
 		if got := Unserved(in.Config, pools, in.Roles); !slices.Equal(got, test.unserved) {
 			t.Errorf("%s: unserved %q, want %q", name, got, test.unserved)
+		}
+	}
+}
+
+func TestNodeThatMayHaveTheServiceLoadedIsNotTestedAtTheVIP(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	node := c.Services[0].Real[0].Address
+	tests := map[string]struct {
+		role      Role
+		directors []netip.Addr
+		tested    bool
+	}{
+		"on a backup":               {Role{State: vrrp.Backup}, []netip.Addr{node}, false},
+		"a master without messages": {Role{State: vrrp.Backup, Master: node}, nil, false},
+		"on a new master":           {Role{State: vrrp.Master, Since: noon}, []netip.Addr{node}, false},
+		"on a master":               {Role{State: vrrp.Master, Since: noon.Add(-time.Minute)}, []netip.Addr{node}, true},
+	}
+	for name, test := range tests {
+		in := Inputs{Config: c, Probes: NewProbes(c), Roles: edgeRole(test.role), Directors: test.directors, Now: noon}
+		probes := in.Probes.Without(in.Untestable())
+		sent := slices.ContainsFunc(probes.VIPProbes, func(t healthcheck.Target) bool { return t.ID == web1AtVIP })
+		counts := probes.ReachOf(&c.Services[0], 0, c.Services[0].Listen[0]) != ""
+		if sent != test.tested || counts != test.tested || !probes.Has(web2AtVIP) {
+			t.Errorf("%s: the test is sent: %v, counts: %v; all tests: %v", name, sent, counts, probes.VIPProbes)
+		}
+	}
+}
+
+func TestNodeThatIsARealServerTestsNoneAtTheVIPUntilItKnowsItsRole(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	c.OwnServers = []netip.Addr{c.Services[0].Real[0].Address}
+	for decided, want := range map[bool]int{false: 2, true: 0} {
+		in := Inputs{Config: c, Probes: NewProbes(c), Roles: edgeRole(Role{State: vrrp.Backup, Decided: decided})}
+		if got := in.Untestable(); len(got) != want {
+			t.Errorf("decided: %v, it skips %v", decided, got)
 		}
 	}
 }

@@ -28,6 +28,10 @@ type health struct {
 	numbers  map[string]int                 // the last value from each check that reads a number
 	changes  uint64                         // counts verdict changes, to tell when the cache is outdated
 
+	// configured also has the tests at the VIP that probes leaves out for now, and skipped has their IDs.
+	configured *desired.Probes
+	skipped    map[string]bool
+
 	// The inputs that probes was derived from: the config, and the number of removed routers and removed real servers.
 	// configure only derives probes again if one of them changes.
 	index                          *nodeview.Index
@@ -53,6 +57,8 @@ func (h *health) configure(
 		return
 	}
 	h.probes = desired.NewProbes(effective, removedServers...)
+	h.configured = h.probes
+	h.skipped = nil
 	h.index = index
 	h.removedRouters = removedRouters
 	h.removedServers = len(removedServers)
@@ -72,6 +78,16 @@ func (h *health) configure(
 	h.verdicts = known
 	maps.DeleteFunc(h.numbers, func(id string, _ int) bool { return !h.probes.Has(id) })
 	maps.DeleteFunc(h.upSince, func(id string, _ time.Time) bool { return !h.probes.Has(id) })
+}
+
+// skip stops the tests at the VIP that have these IDs and forgets their results. It resumes all others.
+func (h *health) skip(ids map[string]bool) {
+	if maps.Equal(ids, h.skipped) {
+		return
+	}
+	h.skipped = ids
+	h.probes = h.configured.Without(ids)
+	maps.DeleteFunc(h.verdicts, func(id string, _ healthcheck.Verdict) bool { return ids[id] })
 }
 
 // adopt runs at startup, and infers the real servers' health from live, the IPVS table that's already in the kernel. It

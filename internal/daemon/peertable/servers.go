@@ -1,0 +1,91 @@
+package peertable
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/vrrpstate"
+	"github.com/haldir-lb/haldir/vrrp"
+)
+
+// unloadedFor returns the fields Unloaded and Follows of this node's peermsg.Router. A node that hears no messages
+// reports neither, because it wouldn't keep connections away from the old master if it took over.
+func unloadedFor(v nodeview.View, own *Own, router string) (unloaded bool, follows netip.Addr) {
+	if !own.Unloaded[router] || len(v.Alive()) == 0 {
+		return false, netip.Addr{}
+	}
+	role := v.Roles[router]
+	if role.State == vrrp.Backup {
+		follows = role.Master.WithZone("")
+	}
+	return !role.Holds(), follows
+}
+
+// NodeServers works out what the messages say about the other nodes that are real servers, for each virtual router
+// whose VIPs this node holds. present lists this host's addresses, and before is the previous result.
+func NodeServers(
+	v nodeview.View, present []netif.PresentAddress, before map[string]desired.NodeServers,
+) map[string]desired.NodeServers {
+	others := v.Alive()
+	if !slices.ContainsFunc(others, func(p peermsg.Peer) bool { return len(p.RealServerAddrs) > 0 }) {
+		return nil
+	}
+	own := make(map[netip.Addr]bool, len(present))
+	for _, a := range present {
+		own[a.Prefix.Addr()] = true
+	}
+	names := make([]string, len(v.Routers))
+	for i := range v.Routers {
+		names[i] = v.Routers[i].Name
+	}
+	reports := make([]map[string]peermsg.Router, len(others))
+	for i := range others {
+		if others[i].ConfigDigest == v.Config.Digest() {
+			reports[i] = others[i].States(names)
+		} else {
+			reports[i] = others[i].States(nil)
+		}
+	}
+
+	all := make(map[string]desired.NodeServers)
+	for _, name := range names {
+		role := v.Roles[name]
+		if !role.Holds() {
+			continue
+		}
+		var found desired.NodeServers
+		var highest uint8
+		for i, p := range others {
+			r := reports[i][name]
+			// Until a backup has heard this master, it may be about to take over too.
+			unloaded := r.Unloaded && (r.State == vrrpstate.Init || own[r.Follows])
+			if unloaded {
+				found.Unloaded = append(found.Unloaded, p.RealServerAddrs...)
+			}
+			if role.State != vrrp.Leaving || r.State != vrrpstate.Backup || r.Priority < highest {
+				continue
+			}
+			found.Successor = nil
+			if r.Priority > highest && unloaded && usesWholePool(v, p) {
+				found.Successor = p.RealServerAddrs
+			}
+			highest = r.Priority
+		}
+		// The successor stops reporting as a backup when it takes over, so keep the first answer.
+		if chosen := before[name].Successor; role.GivesWay() && chosen != nil {
+			found.Successor = chosen
+		}
+		all[name] = found
+	}
+	return all
+}
+
+// usesWholePool reports whether a node will use all real servers in this node's config, and so its own. Otherwise it
+// might have no choice but to send a connection back here.
+func usesWholePool(v nodeview.View, p peermsg.Peer) bool {
+	return p.ConfigDigest == v.Config.Digest() && len(p.NotUp) == 0 && len(p.Overrides) == 0 && !p.Partial
+}
