@@ -32,9 +32,10 @@ var marksKeys = newSection("[checks]",
 		preset: "0x48410000",
 		sample: "0x20000000",
 		ptr:    ptrOf(func(c *config.Config) *uint32 { return &c.MarkBase }),
-		help: `The start of the range of 65536 firewall marks reserved for health checks with via = "vip". Each ` +
-			"mark in use shows up as an IPVS service. Change this if anything else on the host uses marks in that " +
-			"range. It doesn't have to match between nodes.",
+		help: `The start of the range of 65536 firewall marks reserved for health checks with via = "vip", and ` +
+			"for the programs on a master that's also a real server. Each mark in use shows up as an IPVS service. " +
+			"Change this if anything else on the host uses marks in that range. " +
+			"It doesn't have to match between nodes.",
 	},
 )
 

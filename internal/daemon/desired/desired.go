@@ -182,6 +182,7 @@ func Compute(in Inputs) State {
 	d.Unloaded = in.unloaded(d.Table)
 	d.NoTrack = in.noTrack()
 	if !in.stopped() {
+		d.keepOwnConnections(&in)
 		d.Table = append(d.Table, in.Probes.Paths...)
 		d.SNAT = SNATRules(in.Config)
 	}

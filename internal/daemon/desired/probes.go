@@ -35,6 +35,10 @@ type Probes struct {
 	marks map[path]uint32
 	// Paths holds the firewall-mark services that steer each check through a VIP to its real server.
 	Paths []ipvsctl.Service
+	// OwnKeys lists the firewall-mark services that keep this node's own connections on the host, and ownMark is their
+	// mark; see State.keepOwnConnections.
+	OwnKeys []ipvsctl.ServiceKey
+	ownMark uint32
 	// reals caches the targets of each listener's real servers, in config order.
 	reals map[listener][]checkedReal
 }
@@ -67,6 +71,7 @@ func NewProbes(cfg *config.Config, removed ...RemovedDest) *Probes {
 	}
 	nameUses := make(map[string]int)
 	p.addPaths(cfg)
+	p.addOwnMark(cfg)
 	for listen, s := range config.Listeners(cfg.Services) {
 		if !s.Checked() {
 			continue

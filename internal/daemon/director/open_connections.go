@@ -35,6 +35,9 @@ func countByRouter(
 		return nil, err
 	}
 	for _, connection := range local {
+		if len(c.OwnServers) > 0 && connection.Remote.Addr() == connection.Local.Addr() {
+			continue // a program that uses a service: it either stays with this node's server, or IPVS counts it
+		}
 		name := routerAt[connection.Local.Addr()]
 		open := counts[name]
 		open.Local++

@@ -20,6 +20,9 @@ type Rule struct {
 	FromPort  uint16 `json:"FromPort"`
 	ToPort    uint16 `json:"ToPort"`
 	Addresses []Span `json:"Addresses"`
+	// Own selects the unmarked packets that this host sends to itself, instead of those that arrive. Such a rule is
+	// never stored.
+	Own bool `json:"-"`
 }
 
 // Span is an inclusive range of addresses of one family.

@@ -10,12 +10,17 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // TableName is the name of our tables in the families ip and ip6.
 const TableName = "haldir"
 
-const chainName = "mark"
+const (
+	chainName     = "mark"
+	ownChainName  = "own"
+	loopbackIndex = 1 // in every network namespace
+)
 
 // Offsets in the headers of IPv4, IPv6 and the transport protocol.
 const (
@@ -91,16 +96,33 @@ func (f family) tableOf(rules []Rule) (nft.Table, error) {
 		Hook:     *nftables.ChainHookPrerouting,
 		Priority: *nftables.ChainPriorityMangle,
 	}
+	own := chain
+	own.Name = ownChainName
+	own.Hook = *nftables.ChainHookOutput
 	for _, r := range rules {
 		last := r.Addresses[len(r.Addresses)-1].To
 		if !last.Next().IsValid() {
 			return table, fmt.Errorf("nftables does not support a set with the last address, %s", last)
 		}
 		table.Sets = append(table.Sets, nft.Set{Name: r.setName(), Key: f.key, Intervals: r.elements()})
-		chain.Rules = append(chain.Rules, f.expressions(r))
+		if r.Own {
+			own.Rules = append(own.Rules, append(unmarkedToSelf(), f.expressions(r)...))
+		} else {
+			chain.Rules = append(chain.Rules, f.expressions(r))
+		}
 	}
-	table.Chains = []nft.Chain{chain}
+	table.Chains = slicesx.Filter([]nft.Chain{chain, own}, func(c nft.Chain) bool { return len(c.Rules) > 0 })
 	return table, nil
+}
+
+// unmarkedToSelf returns the conditions: oif lo, meta mark 0.
+func unmarkedToSelf() nft.Rule {
+	return []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyOIF, Register: 1},
+		nft.Equals(binaryutil.NativeEndian.PutUint32(loopbackIndex)),
+		&expr.Meta{Key: expr.MetaKeyMARK, Register: 1},
+		nft.Equals(binaryutil.NativeEndian.PutUint32(0)),
+	}
 }
 
 // expressions returns the rule: protocol P, daddr @set, th dport FROM-TO, counter, meta mark set N.
