@@ -66,6 +66,9 @@ func (e kernelRules) requiredModules() requirements {
 	for _, s := range e.served {
 		r.addService(s)
 	}
+	if len(e.served) > 0 && len(e.Config.OwnServers) > 0 {
+		r.need("a node that is also a real server", ruleModules...)
+	}
 	if len(e.served) > 0 && e.Config.NeedsFTPModule() {
 		r.need("passive FTP", ftpModules...)
 	}

@@ -28,8 +28,8 @@ func TestStoredConfigsAreCurrent(t *testing.T) {
 			}
 		}
 	}
-	if len(commands) != 5 {
-		t.Fatalf("found %q, want the quick start, the README's LVS pair and three production pairs", commands)
+	if len(commands) != 6 {
+		t.Fatalf("found %q, want the quick start, the README's two LVS pairs and three production pairs", commands)
 	}
 	for _, command := range commands[1:] { // the README shows the first one's config
 		written := choose(t, strings.TrimPrefix(command, "haldir init "), testHost(haproxy, "haproxy 0.0.0.0:443")).Config()

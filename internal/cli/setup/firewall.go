@@ -33,6 +33,12 @@ func (p *Plan) firewallCommands(cfg *config.Config, closing func(firewall.Path) 
 		}
 	}
 
+	if p.nodesServe() { // for the other node's health checks, and for what it forwards with snat
+		for _, port := range p.realPorts() {
+			open(p.OwnInterface, p.Own.Is6(), firewall.ToPort("tcp", port))
+		}
+	}
+
 	if p.Forward != forwarding.NAT {
 		return all
 	}
