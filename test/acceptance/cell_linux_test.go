@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 	"github.com/haldir-lb/haldir/test/acceptance/internal/judge"
 )
@@ -110,7 +111,11 @@ func (c *cell) do(step judge.Step, action func()) {
 	}
 	c.step = &step
 	c.hurried = false
-	if !c.lingers() {
+	switch {
+	case c.layout.has(jobNodes): // the sync keeps all connections, except the newest if the successor isn't known
+		step.Cost.MovesBreak = step.Cost.MovesBreak || step.Kind == judge.Recovery || c.layout.has(threeEqual)
+		step.Cost.MovesKeep = syncedAge
+	case !c.lingers():
 		step.Cost.MovesBreak = true
 	}
 	step.Cost.MovesFlows = c.column.movesFlows
@@ -165,14 +170,15 @@ func (c *cell) awaitHealth() bool {
 
 // stopAll stops haldir on all hosts, and returns what it has left there.
 func (c *cell) stopAll() (leftovers []string) {
-	for _, h := range slices.Concat(c.nodes()[1:], []*host{c.master}, c.reals) {
+	servers := slicesx.Filter(c.reals, func(h *host) bool { return !slices.Contains(c.nodes(), h) })
+	for _, h := range slices.Concat(c.nodes()[1:], []*host{c.master}, servers) {
 		if h.haldir == nil {
 			continue
 		}
 		if err := h.haldir.Stop(); err != nil {
 			leftovers = append(leftovers, h.Name+" reports "+err.Error())
 		}
-		if slices.Contains(c.reals, h) {
+		if slices.Contains(servers, h) {
 			h.Run("haldir realserver remove") // as its unit does at systemctl disable --now
 		}
 		leftovers = append(leftovers, h.leftovers()...)

@@ -63,6 +63,8 @@ func (l layout) serverAddresses() []netip.Addr {
 		network = innerNetwork
 	case l.has(jobTUN):
 		network = remoteNetwork
+	case l.has(jobNodes):
+		return l.nodeAddresses(network)
 	}
 	return []netip.Addr{hostIn(network, 11), hostIn(network, 12)}
 }
@@ -128,7 +130,10 @@ func (l layout) vrrpTable() string {
 	advertised, also := l.addressLists()
 	lines := []string{
 		"[[vrrp]]", `name = "web"`, fmt.Sprintf("interface = %q", ifname), "router_id = 100",
-		"addresses = [" + strings.Join(advertised, ", ") + "]", `linger = "30s"`, `hmac = "enforce"`,
+		"addresses = [" + strings.Join(advertised, ", ") + "]", `hmac = "enforce"`,
+	}
+	if !l.has(jobNodes) {
+		lines = append(lines, `linger = "30s"`)
 	}
 	if len(also) > 0 {
 		lines = append(lines, "also = ["+strings.Join(also, ", ")+"]")
@@ -158,7 +163,7 @@ const layoutService = `
 name = "web"
 listen = [%s]
 forward = %q
-load = "always"
+load = %q
 check = { type = "http", port = 80, path = "/health" }
 real = [%s]
 %s
@@ -177,13 +182,19 @@ func (l layout) serviceTables() string {
 	if l.has(jobNAT) {
 		syncInterface = "eth1"
 	}
-	source := ""
+	more := ""
 	if l.hasSNATSource() {
-		source = "snat_source = [" + l.tomlList(quoted, hostIn(innerNetwork, 100)) + "]\n"
+		more = "snat_source = [" + l.tomlList(quoted, hostIn(innerNetwork, 100)) + "]\n"
 	}
-	forward := l[0]
+	forward, load := l[0], "always"
+	if l.has(jobNodes) {
+		forward, load = jobDR, "master"
+		// With DR, a refused connection counts as active for a minute. The story has so few clients for three servers
+		// that wlc would pass over one that has just recovered.
+		more = "scheduler = \"wrr\"\n"
+	}
 	return fmt.Sprintf(layoutService,
-		l.tomlList(listen, layoutVIP), forward, l.tomlList(real, l.serverAddresses()...), source, syncInterface)
+		l.tomlList(listen, layoutVIP), forward, load, l.tomlList(real, l.serverAddresses()...), more, syncInterface)
 }
 
 // layoutFirewall drops whatever it doesn't allow, and invalid packets, as ufw and firewalld do. It opens the ports in

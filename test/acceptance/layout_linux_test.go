@@ -18,6 +18,7 @@ const (
 	jobNAT   trait = "nat"
 	jobTUN   trait = "tun"
 	jobSNAT  trait = "snat"
+	jobNodes trait = "nodes" // DR, with the nodes as the real servers
 
 	vipOnVRRP    trait = "same"    // the VIP is on the VRRP interface
 	vipOnOther   trait = "dev"     // it's on another interface, which has an address in its network
@@ -52,7 +53,7 @@ const (
 
 // choices lists the traits that exclude each other. The trait vipOnSlash32 counts as a kind of vipOnBare.
 var choices = [...][]trait{
-	{jobProxy, jobDR, jobNAT, jobTUN, jobSNAT},
+	{jobProxy, jobDR, jobNAT, jobTUN, jobSNAT, jobNodes},
 	{vipOnVRRP, vipOnOther, vipOnBare},
 	{noFirewall, stateful},
 	{noAlso, withAlso},
@@ -188,7 +189,7 @@ func TestSpreadCoversTheChoices(t *testing.T) {
 				t.Errorf("%v is read as %v: %v", l, replayed, err)
 			}
 		}
-		if len(layouts) != 30 || len(combinations) != 30 {
+		if len(layouts) != 36 || len(combinations) != 36 {
 			t.Errorf("seed %d: %d layouts with the combinations %v", seed, len(layouts), slices.Sorted(maps.Keys(combinations)))
 		}
 		for i, a := range choices {

@@ -20,8 +20,11 @@ func (s *site) buildLayout() {
 		s.addOutside(clientAddress, l.innerRouter())
 	}
 	servers := l.serverAddresses()
-	if s.proxies() {
+	switch {
+	case s.proxies():
 		servers = servers[:1]
+	case l.has(jobNodes):
+		servers = nil
 	}
 	for _, address := range servers {
 		s.addRealServer(netip.AddrPortFrom(address, 80))
@@ -31,6 +34,9 @@ func (s *site) buildLayout() {
 	if !l.has(twoNodes) {
 		s.third = s.newLayoutNode(2)
 		s.third.unpolled = true
+	}
+	if l.has(jobNodes) {
+		s.reals = s.nodes()
 	}
 	key := s.reals[0].Run("haldir pair key")
 	for _, h := range s.nodes() {
@@ -72,6 +78,10 @@ func (s *site) newLayoutNode(index int) *host {
 	h.write("haldir.toml", s.text)
 	if s.proxies() {
 		h.addHAProxy(netip.AddrPortFrom(l.serverAddresses()[0], 80))
+	}
+	if l.has(jobNodes) {
+		h.addNginx(80)
+		h.setup += "haldir realserver apply\n"
 	}
 	h.addHaldir("haldir")
 	return h

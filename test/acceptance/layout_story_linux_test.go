@@ -103,6 +103,10 @@ const dropAdverts = `nft 'add table bridge tie
 // moment, but these switches are too fast for that. So they drop the first adverts, and the next ones must settle it.
 func (c *cell) crashMaster() {
 	cost, crash := c.lossOf(c.master, c.takeover()), (*host).crash
+	if c.layout.has(jobNodes) { // the master's server dies with it, which takes the health check a while to notice
+		cost.Outage = max(cost.Outage, c.afterSilence())
+		cost.Through, cost.Kept, cost.Lost = c.serversBehind(c.master), syncedAge, c.master.Name
+	}
 	if c.layout.has(threeEqual) && !c.layout.has(jobSNAT) {
 		const release = time.Second // the loser keeps the VIP until the winner announces it, but no longer than this
 		cost.Outage += c.router().Interval + release
@@ -125,6 +129,9 @@ func (c *cell) loseMaster(failure string, cost judge.Cost, fail func(*host), rec
 	replaced := c.on(c.backup)
 	if c.layout.has(threeEqual) {
 		replaced = c.onSuccessor()
+	}
+	if c.layout.has(jobNodes) {
+		replaced = replaced.without(lost)
 	}
 	c.failure(failure, cost, replaced.but(health).within(cost.Outage), func() { fail(lost) })
 
@@ -161,7 +168,11 @@ func (c *cell) closeFrontPort() {
 		}
 	}
 	c.failure("the port is closed", c.totalOutage(0), closed, onEachNode(closeIt))
-	c.recovery("it is opened", c.on(c.master), onEachNode(byHand.open))
+	opened := c.on(c.master)
+	if c.layout.has(jobNodes) { // the nodes' checks of each other may have failed too
+		opened = opened.within(c.rise())
+	}
+	c.recovery("it is opened", opened, onEachNode(byHand.open))
 }
 
 // onSuccessor returns the effect that the VIP moves to one of two equal backups. VRRP lets both take it, as long as one

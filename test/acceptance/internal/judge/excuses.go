@@ -14,6 +14,7 @@ type excuse struct {
 	outage     time.Duration // the longest that the manual allows in it
 	affects    func(server string) bool
 	kept       time.Duration // as in Cost
+	lost       string        // as in Cost
 	waitsUntil Moment        // for how long a covered connection may wait beyond the period; see Cost.Drains
 }
 
@@ -36,6 +37,7 @@ func (r Record) excuseOfStep(i int) excuse {
 		outage:  s.Cost.Outage,
 		affects: func(server string) bool { return slices.Contains(s.Cost.Through, server) },
 		kept:    s.Cost.Kept,
+		lost:    s.Cost.Lost,
 	}
 	if s.Cost.Drains {
 		x.waitsUntil = r.repairOf(i)
@@ -53,6 +55,7 @@ func (r Record) excusesOfMoves(i int) (all []excuse) {
 		all = append(all, excuse{
 			Period:  Period{From: at - r.Machine.Margin, Until: r.Machine.due(at, 0)},
 			affects: func(string) bool { return true },
+			kept:    r.Steps[i].Cost.MovesKeep,
 		})
 	}
 	return all
@@ -84,7 +87,10 @@ func (x excuse) covers(e Exchange) bool {
 }
 
 // spares reports whether the recipe promises to keep the connection.
-func (x excuse) spares(e Exchange) bool { return x.kept > 0 && !e.Opens && e.Opened+x.kept < x.From }
+func (x excuse) spares(e Exchange) bool {
+	serverFailed := x.lost != "" && e.Server == x.lost
+	return x.kept > 0 && !e.Opens && !serverFailed && e.Opened+x.kept < x.From
+}
 
 // lastAttempt returns when a covered exchange gets its first chance after the period.
 func (x excuse) lastAttempt(e Exchange) Moment {

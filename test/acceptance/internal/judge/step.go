@@ -38,6 +38,8 @@ type Cost struct {
 	Through []string
 	// Kept is the age from which such a connection may only wait. If it is zero, the recipe promises to keep none.
 	Kept time.Duration
+	// Lost is a server in Through whose connections may break despite Kept, because it has failed too.
+	Lost string
 	// Drains is true if such a connection may also wait for the next step, because the pool does not cut it.
 	Drains bool
 	// Delay is how much later each answer may come, up to the end of the next step.
@@ -46,6 +48,8 @@ type Cost struct {
 	MovesFlows bool
 	// MovesBreak is true if each move of the VIP may break all open connections.
 	MovesBreak bool
+	// MovesKeep is the age from which a connection has to survive such a move anyway. If it is zero, none has to.
+	MovesKeep time.Duration
 }
 
 // Effect is the state to which a step leads, and which lasts until the next one.
