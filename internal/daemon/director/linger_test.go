@@ -27,7 +27,6 @@ func TestMasterWithAFailedTrackerAsksForNoRelayAtOnce(t *testing.T) {
 			d.links.up["eth1"] = linkUp
 			d.markStale()
 			d.reconcile(now)
-			d.reconcile(now) // does nothing unless the first turn has made something due
 			return d.lingers.Report[0].State
 		}
 		if got := reportWith(true /* linkUp */); got != peermsg.LingerHolds {

@@ -37,8 +37,8 @@ func newTracking() tracking { return tracking{lacks: make(lackRecords), routes: 
 const firstCheckTimeout = 10 * time.Second
 
 // derivePriorities computes each virtual router's effective priority and eligibility from its configured priority, its
-// trackers and any prerequisites that this host is missing.
-func (d *Director) derivePriorities(now time.Time) {
+// trackers and any prerequisites that this host is missing. It reports whether a fault has begun or ended.
+func (d *Director) derivePriorities(now time.Time) (faultsChanged bool) {
 	t := &d.tracking
 	index := d.index
 	d.watchTrackers(now)
@@ -67,7 +67,7 @@ func (d *Director) derivePriorities(now time.Time) {
 		}
 		last, known := before[name]
 		if p.Faulty != last.Faulty || p.LastResort != last.LastResort {
-			d.lingers.Next = now // deriveLingers ran earlier in this turn, with the old priority
+			faultsChanged = true
 		}
 		worthLogging := known || p.Why != ""
 		if p != last && worthLogging {
@@ -78,6 +78,7 @@ func (d *Director) derivePriorities(now time.Time) {
 	d.alertLog.Trackers(states, lacking)
 	t.due = next
 	t.stale = false
+	return faultsChanged
 }
 
 // applyLacks lowers this node to a last resort for each router that the host is missing a prerequisite for, or that
