@@ -131,8 +131,8 @@ func (logger *Logger) Pool(s *config.Service, listen netip.AddrPort, now desired
 	})
 }
 
-// factorKey identifies one tracker of a virtual router or [[anycast]] block. If tracker is empty, the key stands for a
-// fault on this host that keeps it from serving the router.
+// factorKey identifies one tracker of a virtual router or [[anycast]] block. A sync group's trackers are kept under its
+// first router. If tracker is empty, the key stands for a fault on this host that keeps it from serving the router.
 type factorKey struct{ router, tracker string }
 
 // factor is a tracker's last known state, which we keep in order to log only changes.
@@ -163,6 +163,7 @@ func (logger *Logger) trackerLines(v nodeview.View) (lines []line) {
 	logger.states = nil
 	logger.factors = make(map[factorKey]factor, len(before))
 	logger.failures = make(map[string]string)
+	byGroup := make(map[*config.SyncGroup]trackerNews) // the members of a group have the same trackers
 	for i := range v.Routers {
 		router := &v.Routers[i]
 		if !router.RunsHere() {
@@ -178,30 +179,17 @@ func (logger *Logger) trackerLines(v nodeview.View) (lines []line) {
 				attr{"tracker", about.tracker}, attr{"cause", about.cause}, attr{"effect", consequence})
 			lines = append(lines, s.about(v, router.Name))
 		}
-		for _, t := range v.Config.Trackers(*router) {
-			f := states.Factor(v.Config, *router, t)
-			key := factorKey{router.Name, t.ID()}
-			last := before[key]
-			now := factor{status: f.Status, follows: f.NotLeader, number: f.Number}
-			cause := ""
-			if f.Status == track.Down && !f.NotLeader {
-				cause = downCause(t, states)
-				failure := f.Name + " is down" + phrase.InParentheses(cause)
-				logger.failures[router.Name] = phrase.Join(logger.failures[router.Name], failure)
-			}
-			logger.factors[key] = now
-			switch {
-			case now == last, f.Status == track.Unknown: // nothing new to log
-			case f.NotLeader:
-				report(slog.LevelInfo, "this node is not the leader", trackerAttrs{tracker: f.Name})
-			case f.Status == track.Down:
-				report(slog.LevelWarn, "tracker is down", trackerAttrs{tracker: f.Name, cause: cause})
-			case f.NumberFromFile:
-				content := fmt.Sprintf("the file contains %d", f.Number)
-				report(slog.LevelInfo, "tracker has read a number", trackerAttrs{tracker: f.Name, cause: content})
-			default:
-				report(slog.LevelInfo, "tracker is up", trackerAttrs{tracker: f.Name})
-			}
+		group := v.Config.GroupOf(router.Name)
+		news, known := byGroup[group]
+		if !known {
+			news = logger.compareTrackers(v.Config, router, states, before)
+		}
+		if group != nil {
+			byGroup[group] = news
+		}
+		logger.failures[router.Name] = news.failures
+		for _, c := range news.changes {
+			report(c.level, c.message, c.about)
 		}
 
 		key := factorKey{router: router.Name}
@@ -217,6 +205,54 @@ func (logger *Logger) trackerLines(v nodeview.View) (lines []line) {
 		}
 	}
 	return append(lines, logger.anycastTrackerLines(v.Config, states, before)...)
+}
+
+// trackerNews is what there is to say about the trackers of a virtual router, or of its whole sync group.
+type trackerNews struct {
+	failures string // the trackers that are down, and why
+	changes  []trackerChange
+}
+
+// trackerChange is the part of a tracker's log line that's the same for every router.
+type trackerChange struct {
+	level   slog.Level
+	message string
+	about   trackerAttrs
+}
+
+// compareTrackers stores the state of a router's trackers in logger.factors, and compares it with the one in before.
+func (logger *Logger) compareTrackers(
+	c *config.Config, router *config.VRRP, states *desired.TrackerStates, before map[factorKey]factor,
+) (news trackerNews) {
+	var failures []string
+	report := func(level slog.Level, message string, about trackerAttrs) {
+		news.changes = append(news.changes, trackerChange{level, message, about})
+	}
+	for _, t := range c.Trackers(*router) {
+		f := states.Factor(c, *router, t)
+		key := factorKey{router.Name, t.ID()}
+		now := factor{status: f.Status, follows: f.NotLeader, number: f.Number}
+		cause := ""
+		if f.Status == track.Down && !f.NotLeader {
+			cause = downCause(t, states)
+			failures = append(failures, f.Name+" is down"+phrase.InParentheses(cause))
+		}
+		logger.factors[key] = now
+		switch {
+		case now == before[key], f.Status == track.Unknown: // nothing new to log
+		case f.NotLeader:
+			report(slog.LevelInfo, "this node is not the leader", trackerAttrs{tracker: f.Name})
+		case f.Status == track.Down:
+			report(slog.LevelWarn, "tracker is down", trackerAttrs{tracker: f.Name, cause: cause})
+		case f.NumberFromFile:
+			content := fmt.Sprintf("the file contains %d", f.Number)
+			report(slog.LevelInfo, "tracker has read a number", trackerAttrs{tracker: f.Name, cause: content})
+		default:
+			report(slog.LevelInfo, "tracker is up", trackerAttrs{tracker: f.Name})
+		}
+	}
+	news.failures = phrase.Join(failures...)
+	return news
 }
 
 // downCause returns why a tracker is down, for use in a log line.

@@ -59,10 +59,7 @@ func checksOf(c *config.Config) (checks, scripts []config.Check) {
 			checks = append(checks, slicesx.Filter(s.ChecksOf(real), isExec)...)
 		}
 	}
-	for _, block := range c.Blocks() {
-		if !block.RunsHere() {
-			continue
-		}
+	for block := range c.OnePerGroup(c.Blocks()) {
 		for _, t := range c.Trackers(block) {
 			switch {
 			case t.Check == nil:
