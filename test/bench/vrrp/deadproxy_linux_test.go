@@ -124,8 +124,11 @@ func (n proxyHost) startProxy() *testenv.Process {
 func (n proxyHost) startHaldir(binary string) *testenv.Process {
 	block, _ := slicesx.Find(testenv.Blocks(n, "README.md"), func(b testenv.Block) bool { return b.Language == "toml" })
 	config := strings.Replace(block.Text, `process = "haproxy"`, fmt.Sprintf("process = %q", n.program()), 1)
+	runDir, err := os.MkdirTemp("/dev/shm", "haldir") // in memory, like /run
+	testenv.Must(n, err)
+	n.Cleanup(func() { _ = os.RemoveAll(runDir) })
 	return n.start(binary, "run", "-c", n.write("haldir.toml", config), "--node", n.name,
-		"--run-dir", filepath.Join(n.dir, "run"), "--state-dir", filepath.Join(n.dir, "state"))
+		"--run-dir", runDir, "--state-dir", filepath.Join(n.dir, "state"))
 }
 
 // startKeepalived lets keepalived enter the node's namespace itself, because the kernel only reports process events to
