@@ -49,5 +49,5 @@
 // a [Tracker] becomes "patient" and gets a longer timeout for a limited time. So a backup may also be staying put
 // because the master's tracker hasn't failed yet.
 //
-// docs/decisions/moves.md describes the case behind each rule, and where each timeout comes from.
+// docs/decisions/moves.md describes the cases behind the rules, and the alternatives that we rejected.
 package policy

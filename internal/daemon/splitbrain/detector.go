@@ -18,7 +18,7 @@
 //
 // The Detector is a state machine: it has no goroutine, clock or file. The director's loop feeds it evidence, calls
 // Advance at the time that Next returns, and carries out the resulting Work. See "Split brain" in
-// docs/development/internals.md for the timing.
+// docs/development/internals.md for the limits.
 package splitbrain
 
 import (

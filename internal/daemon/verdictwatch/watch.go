@@ -12,8 +12,7 @@
 //     failure.
 //
 // The Watch is a state machine: it has no goroutine, clock or file. The director calls Due once a second, and if that
-// returns true, it computes the verdict and passes it to Record. docs/decisions/verdict.md explains the rules and their
-// timing.
+// returns true, it computes the verdict and passes it to Record. docs/decisions/verdict.md explains the rules.
 package verdictwatch
 
 import (
