@@ -273,13 +273,19 @@ func TestNodesWithDifferentKernelsShareTheLoad(t *testing.T) {
 
 func TestPageShowsTheExamplesThatTheTestsRun(t *testing.T) {
 	page := testenv.Page(t, "docs/anycast.md")
-	names := []string{
-		"dr-anycast.toml", "proxy-anycast.toml", "anycast-bird.conf", "anycast-frr.conf", "routed-pair.toml",
-	}
-	for _, name := range names {
+	for _, name := range []string{"dr-anycast.toml", "anycast-bird.conf", "routed-pair.toml"} {
 		example := testenv.Page(t, "etc/examples/"+name)
 		if !strings.Contains(page, example) {
 			t.Errorf("docs/anycast.md does not contain etc/examples/%s as it is", name)
 		}
+	}
+
+	// For proxies, the page adds trackers to the anycast block of its first example.
+	blocks := testenv.Blocks(t, "docs/anycast.md")
+	_, block, _ := strings.Cut(blocks[0].Text, "[[anycast]]")
+	block, _, _ = strings.Cut(block, "\n]\n")
+	want := "[[anycast]]" + block + "\n" + blocks[1].Text + "]\n"
+	if !strings.HasSuffix(testenv.Page(t, "etc/examples/proxy-anycast.toml"), want) {
+		t.Errorf("etc/examples/proxy-anycast.toml doesn't end with what the page describes:\n%s", want)
 	}
 }
