@@ -74,8 +74,8 @@ var serviceKeys = newSection("[[service]]",
 		parts:  valueOf(shownScheduler),
 		help: `How the kernel picks a real server for each new connection. "wlc" picks the server with the fewest ` +
 			`connections relative to its weight, "rr" takes the servers in turn, and "mh" keeps each client address ` +
-			`on the same server. The default is "wrr" with one_packet, and "mh" with stateless. For a comparison ` +
-			"of all the schedulers, see docs/ipvs.md.",
+			`on the same server. The default is "wrr" with one_packet, which leaves no connections to count, and ` +
+			"\"mh\" with `stateless`. For a comparison of all the schedulers, see docs/ipvs.md.",
 	},
 	key{
 		name:   "forward",
@@ -253,9 +253,8 @@ var serviceKeys = newSection("[[service]]",
 		preset: `"0s"`,
 		sample: `"1m"`,
 		ptr:    ptrOf(func(s *config.Service) *time.Duration { return &s.Pool.SlowStart }),
-		help: "Ramps a real server up to its full share of connections over this time, in 20 steps, after it comes " +
-			"up. Use it for servers that need to warm up. The weights you see in the kernel are then up to 100 times " +
-			"the configured ones. It doesn't work with the rr, lc, fo, ovf, dh, sh or mh schedulers.",
+		help: "Ramps a real server up to its full share of connections over this time after it comes up. Use it for " +
+			"servers that need to warm up. It doesn't work with the rr, lc, fo, ovf, dh, sh or mh schedulers.",
 	},
 	key{
 		name:   "panic",
@@ -347,9 +346,9 @@ var tunnelKeys = newSection("[service.tunnel]",
 		preset: `"ipip"`,
 		sample: `"gre"`,
 		ptr:    ptrOf(func(t *config.Tunnel) *string { return &t.Type }),
-		help: `How packets are encapsulated. "ipip" adds 20 bytes to each packet, "gre" adds 24 and "gue" adds 32. ` +
-			`Choose "gue" if your network doesn't forward the other two, because it runs over UDP. It needs the ` +
-			"`fou` kernel module on the real servers, and that module isn't loaded automatically.",
+		help: `How packets are encapsulated. Because "gue" runs over UDP, it works on networks that don't forward ` +
+			"the other two, and switches can spread it over several links. It needs the `fou` kernel module on the " +
+			"real servers, and that module isn't loaded automatically.",
 	},
 	key{
 		name:   "port",

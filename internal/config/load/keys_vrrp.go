@@ -112,12 +112,11 @@ var vrrpKeys = newSection("[[vrrp]]",
 		preset: `"1s"`,
 		sample: `"100ms"`,
 		ptr:    ptrOf(func(v *config.VRRP) *time.Duration { return &v.Interval }),
-		help: "How often the master sends an advert, which determines how quickly a backup notices a crash. Use " +
-			"the same value on all nodes. A backup takes over after three intervals plus (256 - priority) / 256 of " +
-			`an interval, which is 3.6 s with the defaults and 0.36 s with "100ms". The catch with a short interval ` +
-			"is that a master that merely freezes for that long also triggers a takeover (see docs/vrrp.md).\n\n" +
-			"With version = 2, the interval must be 1 to 255 whole seconds, and the extra wait is (256 - priority) / " +
-			"256 of a second.",
+		help: "How often the master sends an advert, which determines how quickly a backup notices a crash. Use the " +
+			"same value on all nodes. A backup takes over after three to four intervals, which is 3.6 s with the " +
+			`defaults and 0.36 s with "100ms". The catch with a short interval is that a master that merely freezes ` +
+			"for that long also triggers a takeover (see docs/vrrp.md).\n\n" +
+			"With version = 2, the interval must be 1 to 255 whole seconds.",
 	},
 	key{
 		name:   "preempt",
@@ -128,8 +127,9 @@ var vrrpKeys = newSection("[[vrrp]]",
 		value: valueOf(func(v *config.VRRP) any { return v.Preempt || v.LeaderStays }),
 		parts: valueOf(func(v *config.VRRP) any { return v.Preempt }),
 		help: "Lets a node with a higher priority take the VIPs from a working master. Set it to false if you'd " +
-			"rather leave them where they are when that node comes back. If a tracker has leader = true, the default " +
-			"changes to false.",
+			"rather leave them where they are when that node comes back. After a pause that `max_pause` covers, the " +
+			"preferred node takes them back either way. If a tracker has leader = true, the default changes to " +
+			"false.",
 	},
 	key{
 		name:   "preempt_delay",
@@ -140,9 +140,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 		ptr:    ptrOf(func(v *config.VRRP) *time.Duration { return &v.PreemptDelay }),
 		help: "How long a node with a higher priority waits before it takes the VIPs from a working master. Set it " +
 			"to give a recovered node time to settle.\n\n" +
-			"A master that lost the VIPs only because it froze takes them back without waiting, but at most once " +
-			"every ten minutes. That limit doesn't apply after a pause that `max_pause` covers (a flapping link " +
-			"isn't covered).",
+			"A master that lost the VIPs only because it froze usually takes them back without waiting (see " +
+			"docs/reference/moves.md).",
 	},
 	key{
 		name:   "addresses",
@@ -187,7 +186,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		form:   "a list of routes in `ip route` syntax",
 		help: "Routes to install on whichever node is master. Write the destination or `default`, optionally " +
 			"preceded by `blackhole`, `unreachable` or `prohibit`. The supported options are `via`, `dev`, `src`, " +
-			"`metric`, `table` and `onlink`. Haldir tags its routes with protocol 72 and leaves all others alone.",
+			"`metric`, `table` and `onlink`. Haldir leaves other routes alone.",
 	},
 	key{
 		name:   "rules",
@@ -198,8 +197,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 		parts:  valueOf(func(v *config.VRRP) any { return slicesx.Map(v.Rules, config.Rule.Text) }),
 		form:   "a list of rules in `ip rule` syntax",
 		help: "Policy routing rules to install on whichever node is master. Every rule needs `from` or `to`, " +
-			"`lookup`, and a `priority` from 1 to 32765. You can also use `iif` and `fwmark`. Haldir tags its rules " +
-			"with protocol 72 and leaves all others alone.",
+			"`lookup`, and a `priority` from 1 to 32765. You can also use `iif` and `fwmark`. Haldir leaves other " +
+			"rules alone.",
 	},
 	key{
 		name:   "peers",
@@ -318,8 +317,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 			"happens during a VM snapshot (see docs/connections.md). The backup still takes over new connections " +
 			"after the usual timeout. The downside is that after a real crash, clients wait longer for their open " +
 			"connections to be reset.\n\n" +
-			"`linger` must be set to a longer time than this. If the link loses its carrier twice within a minute, " +
-			"it counts as flapping and the second loss isn't covered.",
+			"You must also set `linger`, to a longer time than this. A flapping link isn't covered (see " +
+			"docs/reference/linger.md).",
 	},
 	key{
 		name:   "units",
@@ -356,9 +355,8 @@ var moveKeys = newSection("[vrrp.move]",
 		traits: mandatory | sensitive,
 		sample: `["/usr/local/bin/take-address"]`,
 		form:   commandForm,
-		help: "The script that tells the cloud to deliver the addresses to this node. If it fails, the master " +
-			"retries after 1, 2, 4 seconds and so on, up to 60 seconds apart, until it succeeds. It must therefore " +
-			"be safe to run repeatedly.",
+		help: "The script that tells the cloud to deliver the addresses to this node. The master retries at growing " +
+			"intervals of up to a minute until it exits with 0, so it must be safe to run repeatedly.",
 	},
 	key{
 		name:   "here",
@@ -405,8 +403,7 @@ var garpKeys = newSection("[vrrp.garp]",
 		sample: "10",
 		ptr:    ptrOf(func(g *config.GARP) *int { return &g.Burst }),
 		help: "How many announcements a new master sends for each VIP. With ARP, each announcement is one request " +
-			"and one reply. The first announcement is also repeated after 20 ms, by which time the old master has " +
-			"removed the VIP.",
+			"and one reply.",
 	},
 	key{
 		name:   "spacing",

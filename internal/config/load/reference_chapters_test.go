@@ -21,6 +21,8 @@ type chapter struct {
 	// types are the types of health check that the chapter is about. If it is empty, each key is described for all
 	// types that accept it.
 	types []string
+	// repeats is set if an earlier chapter has the same keys, so the page only shows the intro.
+	repeats bool
 }
 
 func chapterOf(s *section, title, intro string) chapter {
@@ -58,8 +60,14 @@ func chapters() []chapter {
 		chapterOf(syncGroupKeys, "Sync groups",
 			"A [[sync_group]] block ties virtual routers together, so that the same node is always master of all of "+
 				"them."),
-		chapterOf(groupNotifyKeys, "Sync group notifications",
-			"[sync_group.notify] takes the same hooks as [vrrp.notify], but runs them once for the whole group."),
+		{
+			title:   "Sync group notifications",
+			header:  groupNotifyKeys.header,
+			keys:    groupNotifyKeys.keys,
+			repeats: true,
+			intro: "[sync_group.notify] takes the same settings as [vrrp.notify], but runs the hooks once for the " +
+				"whole group.",
+		},
 		chapterOf(anycastKeys, "Anycast",
 			"An [[anycast]] block has no election. Instead, every healthy node offers the block's VIPs to your "+
 				"routers at the same time. See docs/anycast.md."),
@@ -91,8 +99,7 @@ func chapters() []chapter {
 		chapterOf(nodeKeys, "Node name",
 			"You only need [node] if this node's hostname differs from the name you gave it in `priority`."),
 		chapterOf(marksKeys, "Firewall marks for health checks",
-			"You only need [checks] if other software on the node uses the same firewall marks as haldir's health "+
-				"checks."),
+			"You only need [checks] if other software on the node uses the same firewall marks as haldir."),
 	}
 	return slices.Concat(beforeChecks, checkChapters(), afterChecks)
 }

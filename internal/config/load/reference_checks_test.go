@@ -17,7 +17,7 @@ func checkChapters() []chapter {
 		checkChapter("Health checks",
 			"[service.check] tells haldir how to check a service's real servers. Without it, the servers aren't "+
 				"checked and always get connections. To run several checks, give each one its own [[service.check]] "+
-				"header. A check never reads more than 64 KiB from a server. See docs/healthchecks.md.\n\n"+
+				"header. See docs/healthchecks.md.\n\n"+
 				"The settings in this section are shared by several check types. The sections that follow cover the "+
 				"type-specific ones.",
 			nil,
@@ -27,8 +27,7 @@ func checkChapters() []chapter {
 				preset: `"tcp"`,
 				sample: `"http"`,
 				help: `The kind of check to run. "tcp" passes if the server accepts a connection, and "ping" only ` +
-					`proves that the host is up. "redis" sends PING and passes on PONG, or if the server asks for a ` +
-					"password or denies the command. The other types have their own sections below.",
+					"proves that the host is up. For an example of each type, see docs/reference/checks.md.",
 			},
 			key{
 				name:   "port",
@@ -71,9 +70,10 @@ func checkChapters() []chapter {
 				name:   "every_doubt",
 				kind:   everySpan,
 				sample: `"500ms"`,
-				help: "Replaces `every` while the latest results contradict the server's state, for example after " +
-					"a healthy server's first failure, so that haldir can confirm the change sooner. Default: " +
-					"`timeout` or a quarter of `every`, whichever is longer.",
+				help: "Replaces `every` while the latest results contradict the server's state, for example after a " +
+					"healthy server's first failure, so that haldir can confirm the change sooner. It counts from " +
+					"the start of the previous check. Default: `timeout` or a quarter of `every`, whichever is " +
+					"longer.",
 			},
 			key{
 				name:   "every_down",
@@ -124,8 +124,7 @@ func checkChapters() []chapter {
 		),
 		checkChapter("TCP, UDP and agent checks",
 			`A "tcp" check opens a connection, and a "udp" check sends one datagram. An "agent" check uses `+
-				"HAProxy's agent protocol, in which an agent on the server replies with `up`, `ready`, a percentage "+
-				"such as `75%`, `drain`, `maint`, `down`, `fail` or `stopped`.",
+				"HAProxy's agent protocol (see docs/reference/checks.md).",
 			[]string{"tcp", "udp", "agent"},
 			key{
 				name:   "send",
@@ -244,10 +243,9 @@ func checkChapters() []chapter {
 				name:   "ca",
 				kind:   pem,
 				sample: `"/etc/haldir/ca.pem"`,
-				help: "The CA certificates to verify the server against, for example those of a private CA. " +
-					"Changes to this file take effect immediately. If you leave it out, haldir reads the system's " +
-					"CAs only once after it starts, so run `haldir upgrade` after you add one to the system. " +
-					"Default: the system's CAs.",
+				help: "The CA certificates to verify the server against, for example those of a private CA. Changes " +
+					"to this file take effect immediately. If you add a CA to the system instead, run " +
+					"`haldir upgrade`. Default: the system's CAs.",
 			},
 			key{
 				name:   "certificate",
@@ -417,7 +415,8 @@ func checkChapters() []chapter {
 				kind:   name(),
 				preset: `"nobody"`,
 				sample: `"monitor"`,
-				help:   "The user that the script runs as. The script also gets all of that user's groups.",
+				help: `The user that the script runs as. A script that other users can modify runs as "nobody" ` +
+					"instead of root. The script also gets all of that user's groups.",
 			},
 			key{
 				name:   "exit_weight",

@@ -51,6 +51,9 @@ func referencePage(intro string) string {
 			title = e.title
 			fmt.Fprintf(&b, "\n## %s\n\n%s\n", title, markdown(e.intro))
 		}
+		if e.repeats {
+			continue
+		}
 		meaning, fallback, _ := strings.Cut(e.help, " Default: ")
 		fmt.Fprintf(&b, "\n### %s\n\n%s\n\n", e.heading(), markdown(meaning))
 		fmt.Fprintf(&b, "- Type: %s\n", markdown(e.typeInWords()))
@@ -115,7 +118,9 @@ func (e entry) typeInWords() string {
 	case either:
 		text = words(k[:])
 	default:
-		if text[0] == '1' { // it begins with a length, as in "1 to 63 ASCII letters"
+		if text == nameLegal {
+			text = "a name (see Syntax)"
+		} else if text[0] == '1' { // it begins with a length, as in "1 to 63 ASCII letters"
 			text = "a string of " + text
 		}
 	}

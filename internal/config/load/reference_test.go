@@ -40,6 +40,17 @@ func TestReferenceDescribesEachKeyOfTheSchema(t *testing.T) {
 	}
 }
 
+// The page describes a name once, in its introduction.
+func TestReferenceDefinesAName(t *testing.T) {
+	intro, err := os.ReadFile("testdata/reference-intro.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(string(intro), nameLegal) {
+		t.Errorf("the introduction doesn't say that a name has %s", nameLegal)
+	}
+}
+
 func TestExamplesOfReferenceLoad(t *testing.T) {
 	for _, e := range allEntries() {
 		text := e.documentWith(e.example())
