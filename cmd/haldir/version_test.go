@@ -65,7 +65,7 @@ func TestVersionIsThatOfTheDocuments(t *testing.T) {
 	}
 	packages := regexp.MustCompile(`haldir[_:-](\d+\.\d+\.\d+)`)
 	names := []string{
-		"README.md", "docs/install.md", "docs/production.md", "docs/production-lvs.md",
+		"README.md", "docs/install.md", "docs/production.md",
 		"etc/examples/cloud-init.yaml", "etc/examples/compose.yaml", "etc/examples/playbook.yml", "etc/examples/pod.yaml",
 	}
 	for _, name := range names {

@@ -156,8 +156,8 @@ func (e *examination) drops() {
 			}
 		}
 		if dropped && o.id == "firewall-sync" && o.anySource {
-			d.remedy = "these packets can be forged, so accept only the other node, as in docs/production-lvs.md; " +
-				"or, in a network that you trust: %s"
+			d.remedy = "these packets can be forged, so accept only the other node, as in " +
+				"docs/production.md#2-open-the-firewall; or, in a network that you trust: %s"
 		}
 		key := d.id + o.id + by.String() + d.remedy // packets with the same key share one finding
 		if drops[key] == nil {

@@ -124,7 +124,7 @@ func (l layout) addressLists() (advertised, also []string) {
 // asks for a source address in theirs.
 func (l layout) hasSNATSource() bool { return l.has(jobSNAT) && !l.has(vipOnVRRP) }
 
-// vrrpTable follows the production guides, except that it keeps the default interval, which also suits the test VM.
+// vrrpTable follows the production guide, except that it keeps the default interval, which also suits the test VM.
 func (l layout) vrrpTable() string {
 	ifname, network := l.vrrpLink()
 	advertised, also := l.addressLists()
@@ -198,7 +198,7 @@ func (l layout) serviceTables() string {
 }
 
 // layoutFirewall drops whatever it doesn't allow, and invalid packets, as ufw and firewalld do. It opens the ports in
-// the production guides' tables. The second table keeps conntrack running while the first is restarted. Otherwise the
+// the production guide's tables. The second table keeps conntrack running while the first is restarted. Otherwise the
 // firewall itself would drop packets of the connections that it had lost track of.
 const layoutFirewall = `table inet wall {
 	chain input {

@@ -19,7 +19,7 @@ type recipe struct {
 	row
 	text   string // of the file
 	config *config.Config
-	keyed  bool // the page makes a key for the pair
+	keyed  bool // the pair has a key
 	slowed bool // the file has a longer interval than the page
 	brief  bool // see column.brief
 	hangs  bool // see column.hangs
@@ -31,7 +31,7 @@ func (r row) read(tb testing.TB) recipe {
 	switch {
 	case r.file != nil:
 		text = r.file(tb)
-	case r.page == production || r.page == productionLVS:
+	case r.page == production:
 		text = testenv.GuideConfig(tb, r.page, r.variant)
 	default:
 		text = tomlBlock(tb, r.blocks(tb), "[[vrrp]]")
@@ -48,7 +48,7 @@ func (r row) read(tb testing.TB) recipe {
 	}
 	parsed, err := load.Texts([]config.Text{{Name: testsite.ConfigPath, Text: text}}, load.Options{Node: "client"})
 	testenv.Must(tb, err)
-	// haldir init makes a pair key. The quick start does without it here, to cover a proxy pair that has none.
+	// haldir init makes a pair key. The quick start and the tutorials do without one here, to cover such pairs.
 	runsInit := func(b testenv.Block) bool { return b.InitCommand() != "" }
 	keyed := r.name != "quick-start" && slices.ContainsFunc(r.blocks(tb), runsInit)
 	return recipe{row: r, text: text, config: parsed, keyed: keyed, slowed: text != printed}

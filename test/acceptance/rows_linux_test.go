@@ -26,22 +26,19 @@ type row struct {
 
 func (r row) String() string { return r.name }
 
-const (
-	production    = "docs/production.md"
-	productionLVS = "docs/production-lvs.md"
-)
+const production = "docs/production.md"
 
 var rows = []row{
 	{name: "quick-start", page: "README.md"},
-	{name: "ufw", page: production, firewall: &ufw},
-	{name: "firewalld", page: production, firewall: &firewalld, dualStack: true},
+	{name: "ufw", page: production, variant: "Proxies", firewall: &ufw},
+	{name: "firewalld", page: production, variant: "Proxies", firewall: &firewalld, dualStack: true},
 	{name: "imported", page: "docs/keepalived.md", file: importedFile},
 	{name: "balancing", page: "README.md", file: balancingFile},
 	{name: "dr", page: "docs/tutorials/dr.md"},
 	{name: "tun", page: "docs/tutorials/tun.md"},
 	{name: "snat", page: "etc/examples/snat-pair.toml", file: snatFile},
-	{name: "dr-sync", page: productionLVS, variant: "DR", firewall: &firewalld, dualStack: true},
-	{name: "nat-sync", page: productionLVS, variant: "NAT", firewall: &firewalld},
+	{name: "dr-sync", page: production, variant: "DR", firewall: &firewalld, dualStack: true},
+	{name: "nat-sync", page: production, variant: "NAT", firewall: &firewalld},
 }
 
 // blocks returns the blocks of the row's page that are for its variant and its families.

@@ -155,7 +155,7 @@ func (s *site) newNode(name string, number int) *host {
 func (s *site) addRealServer(address netip.AddrPort) {
 	h := s.newHost(fmt.Sprint("rs", len(s.reals)+1), address.Addr())
 	h.addNginx(address.Port())
-	if s.balances() && (s.config.Services[0].ServersHaveVIP() || s.page == productionLVS) {
+	if s.balances() && (s.config.Services[0].ServersHaveVIP() || s.page == production) {
 		h.addHaldir("haldir-realserver")
 	}
 	h.start()

@@ -10,7 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// serveChat runs the chat of the production pages. It shows its messages at /.
+// serveChat runs the chat of the production guide. It shows its messages at /.
 func (h host) serveChat() {
 	var mu sync.Mutex
 	shown := ""

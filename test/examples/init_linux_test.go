@@ -43,8 +43,8 @@ func (s *site) initSteps(out string) (steps []initStep) {
 	return steps
 }
 
-// stepsDueBefore returns the steps of haldir init that a production guide's reader follows before a block. Both guides
-// ask for them at the top of "Start the pair", and have their own firewall rules.
+// stepsDueBefore returns the steps of haldir init that the production guide's reader follows before a block. The guide
+// asks for them at the top of "Start the pair", and has its own firewall rules.
 func (s *site) stepsDueBefore(b testenv.Block) []initStep {
 	if s.printed == "" || !strings.HasSuffix(b.Section, ". Start the pair") {
 		return nil

@@ -42,7 +42,7 @@ func TestProxiesWithIPv6DrawNoWarning(t *testing.T) {
 				h.Write("/etc/haproxy/haproxy.cfg", proxy, 0o644)
 				h.run("systemctl start haproxy\n" + firewall)
 			}
-			file := fileWithIPv6(t, "docs/production.md", "")
+			file := fileWithIPv6(t, "Proxies")
 			s.expectSilentPair(file)
 			for _, h := range s.hostsNamed("web2,web1") {
 				h.run("systemctl stop haldir; rm -r /var/lib/haldir/*; ip -4 address flush dev eth0")
@@ -60,20 +60,17 @@ func TestRecipesForLVSWithIPv6AreValid(t *testing.T) {
 	testenv.Program(t, "firewall", "ufw")
 	h := newSite(t).host("web1")
 	h.Plug("eth0", "lan", "192.0.2.2/24", "2001:db8::2/64").Plug("eth1", "inner", "10.1.0.2/24", "fd00:1::2/64")
-	h.run(startUFW + testenv.Commands(t, "docs/production-lvs.md", "from fe80::/10"))
-	h.run(testenv.Commands(t, "docs/production-lvs.md", "from fd00:1::/64"))
-	firewalld := testenv.Commands(t, "docs/production-lvs.md", "address=fe80::/10")
-	if firewalld != testenv.Commands(t, "docs/production.md", "address=fe80::/10") {
-		t.Errorf("the page for proxies lacks\n%s", firewalld)
-	}
+	h.run(startUFW + testenv.Commands(t, "docs/production.md", "from fe80::/10"))
+	h.run(testenv.Commands(t, "docs/production.md", "from fd00:1::/64"))
 	for _, variant := range []string{"DR", "NAT"} {
-		h.Write(testsite.ConfigPath, fileWithIPv6(t, "docs/production-lvs.md", variant), 0o644)
+		h.Write(testsite.ConfigPath, fileWithIPv6(t, variant), 0o644)
 		h.expect("haldir check --json", []string{`"warnings": [],`})
 	}
 }
 
-// fileWithIPv6 returns the configuration of a page, with the keys of its section about IPv6.
-func fileWithIPv6(t *testing.T, page, variant string) string {
+// fileWithIPv6 returns the configuration of the production guide, with the keys of its section about IPv6.
+func fileWithIPv6(t *testing.T, variant string) string {
+	const page = "docs/production.md"
 	file := testenv.GuideConfig(t, page, variant)
 	for _, b := range testenv.Blocks(t, page) {
 		if b.Language == "toml" && b.IsFor(variant) && b.IsForIPv6() {

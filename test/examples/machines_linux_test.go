@@ -42,7 +42,7 @@ func TestMachines(t *testing.T) {
 				p.leaveToUser()
 				return
 			}
-			p.follow("docs/production-lvs.md")
+			p.follow("docs/production.md")
 			p.upgrade()
 			p.cutPower()
 			p.deploy()
@@ -77,6 +77,13 @@ install -d -o admin -m 700 /home/admin/.ssh
 install -o admin -m 600 /root/.ssh/authorized_keys /home/admin/.ssh/
 echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin
 chmod 440 /etc/sudoers.d/admin
+`
+	// resizedTables has the sizes that the page sets for the next boot.
+	resizedTables = `web1,web2# sysctl net.netfilter.nf_conntrack_max net.netfilter.nf_conntrack_buckets
+net.netfilter.nf_conntrack_max = 2097152
+net.netfilter.nf_conntrack_buckets = 524288
+web1,web2# cat /sys/module/ip_vs/parameters/conn_tab_bits
+20
 `
 	webServer = `include /etc/nginx/modules-enabled/*.conf;
 pid /run/nginx.pid;
@@ -204,23 +211,21 @@ func (p *production) copyPackage(version, machines string) string {
 	return name
 }
 
-// follow does everything the page says, including the steps that haldir init prints and the optional ones in the proxy
-// guide, and adds routine administration. Long-lived connections must survive the reboots.
+// follow does everything the page says, including the steps that haldir init prints, and adds routine
+// administration. Long-lived connections must survive the reboots.
 func (p *production) follow(page string) {
-	p.onEach("web1,web2,rs1,rs2", testenv.Commands(p, "docs/production-lvs.md", "apt install"))
-	p.onEach("web1,web2", testenv.Commands(p, "docs/production-lvs.md", "cp -rs"))
+	p.onEach("web1,web2,rs1,rs2", testenv.Commands(p, "docs/production.md", "apt install"))
+	p.onEach("web1,web2", testenv.Commands(p, "docs/production.md", "cp -rs"))
 	rules := []string{
-		testenv.Commands(p, "docs/production-lvs.md", "--add-protocol=vrrp"),
-		testenv.Commands(p, "docs/production-lvs.md", "--add-port=8848/udp"),
-		testenv.Commands(p, "docs/production-lvs.md", "--new-policy"),
-		testenv.Commands(p, "docs/production-lvs.md", "proto vrrp"),
-		testenv.Commands(p, "docs/production-lvs.md", "192.0.2.2 to any port 8848"),
-		testenv.Commands(p, "docs/production-lvs.md", "ufw route"),
+		testenv.Commands(p, "docs/production.md", "--add-protocol=vrrp"),
+		testenv.Commands(p, "docs/production.md", "--add-port=8848/udp"),
+		testenv.Commands(p, "docs/production.md", "--new-policy"),
+		testenv.Commands(p, "docs/production.md", "proto vrrp"),
+		testenv.Commands(p, "docs/production.md", "192.0.2.2 to any port 8848"),
+		testenv.Commands(p, "docs/production.md", "ufw route"),
 	}
-	client := testenv.Commands(p, "docs/production-lvs.md", "while sleep")
-	own := testenv.Blocks(p, page)
-	optional := slices.DeleteFunc(testenv.Steps(p, page), func(b testenv.Block) bool { return slices.Contains(own, b) })
-	for _, b := range own {
+	client := testenv.Commands(p, "docs/production.md", "while sleep")
+	for _, b := range testenv.Blocks(p, page) {
 		if steps := p.stepsDueBefore(b); len(steps) > 0 {
 			p.startPair(steps)
 		}
@@ -230,18 +235,24 @@ func (p *production) follow(page string) {
 			p.onEach("web1,web2", b.Text)
 		case b.Text == client:
 			p.client = p.monitor.Start("bash -c " + quoted(client))
+		case strings.Contains(b.Text, "rs1,rs2# systemctl enable --now haldir-realserver"):
+			for _, h := range p.hostsNamed("rs1,rs2") { // the page only links to the command that copies the config
+				h.shell.Write(testsite.ConfigPath, p.web1.run("cat "+testsite.ConfigPath)+"\n", 0o600)
+			}
+			p.followBlock(b)
 		case strings.Contains(b.Text, "web1,web2# haldir doctor"):
 			p.followBlock(b)
 			p.planned("the remedies", p.followAdvice)
-			// The page lists these last, but the alerts should be there for what follows.
-			for _, extra := range optional {
-				extra.Text = withOrWithoutClients(extra.Text)
-				p.followBlock(extra)
-			}
+		case strings.Contains(b.Text, "haldir drain"):
+			p.play(p.withOwnServers(b.Text))
 		case strings.Contains(b.Text, "web1# reboot"):
 			p.administer() // the reboots enlarge the table of IPVS, which an emulated machine is slow to read
-			p.planned("the reboots", func() { p.followBlock(b) })
+			p.planned("the reboots", func() {
+				p.followBlock(b)
+				p.awaitHealth()
+			})
 			p.expectNoWarning()
+			p.play(resizedTables)
 		default:
 			p.followBlock(b)
 		}
@@ -337,7 +348,7 @@ func (p *production) upgrade() {
 // changes. That can fail while QEMU first translates the program, and the package then advises haldir upgrade.
 func (h host) installUpgrade() string {
 	const retries = 2
-	out := h.run(testenv.Commands(h.site, "docs/production-lvs.md", "apt install"))
+	out := h.run(testenv.Commands(h.site, "docs/production.md", "apt install"))
 	for range retries {
 		if !strings.Contains(out, "the new speaker was not ready within") {
 			break

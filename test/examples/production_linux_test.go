@@ -2,7 +2,6 @@ package examples
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -17,40 +16,9 @@ const productionProxy = `frontend web
 	http-request return status 200
 `
 
-// The LVS guide repeats the steps that both guides share, so that its readers needn't switch pages.
-func TestLVSGuideHasTheSharedSteps(t *testing.T) {
-	proxyOnly := []string{"## 7. Restart the proxy", "## IPv6"}
-	optional := []string{"## 5. Set up monitoring and alerts", "## 6. Change the config"}
-	own, withBorrowed := testenv.Blocks(t, "docs/production-lvs.md"), testenv.Steps(t, "docs/production-lvs.md")
-	previous := -1
-	for _, b := range testenv.Blocks(t, "docs/production.md") {
-		borrowed := slices.Contains(withBorrowed, b)
-		if borrowed != slices.Contains(optional, b.Section) {
-			t.Errorf("the LVS guide must borrow exactly the sections %q, but differs for %q", optional, b.Section)
-		}
-		if borrowed || slices.Contains(proxyOnly, b.Section) || b.InitCommand() != "" {
-			continue
-		}
-		// An LVS pair preempts, so it needs no failback.
-		const failback = "OK: web2 serves, web1 can take over.\nweb1# haldir failback\nweb1# haldir status\n"
-		want := withOrWithoutClients(strings.Replace(b.Text, failback, "", 1))
-		i := slices.IndexFunc(own, func(o testenv.Block) bool { return o.Text == want })
-		if i <= previous {
-			t.Errorf("the LVS guide lacks this block or has it out of order:\n%s", b.Text)
-		}
-		previous = max(previous, i)
-	}
-}
-
-// withOrWithoutClients relaxes the verdicts of the proxy guide, because an LVS master only "serves" once it has seen
-// clients.
-func withOrWithoutClients(block string) string {
-	return strings.ReplaceAll(block, " serves, ", " …, ")
-}
-
 func TestGuidesNeedNoRootLogin(t *testing.T) {
 	remote := regexp.MustCompile(`\b(ssh|scp) .*`)
-	for _, page := range []string{"README.md", "docs/production.md", "docs/production-lvs.md"} {
+	for _, page := range []string{"README.md", "docs/production.md"} {
 		for _, command := range remote.FindAllString(testenv.Page(t, page), -1) {
 			if !strings.Contains(command, " admin@") {
 				t.Errorf("%s logs in as root: %s", page, command)
@@ -67,6 +35,7 @@ func TestGoingToProduction(t *testing.T) {
 	testenv.Program(t, "firewall", "ufw")
 	testenv.Program(t, "prometheus", "prometheus")
 	s := newSite(t)
+	s.variant = "Proxies"
 	web1 := s.server("web1").plug("eth0", "lan", "192.0.2.2/24")
 	web2 := s.server("web2").plug("eth0", "lan", "192.0.2.3/24")
 	monitor := s.server("monitor").plug("eth0", "lan", "192.0.2.50/24")
@@ -87,7 +56,11 @@ func TestGoingToProduction(t *testing.T) {
 	}
 	monitor.serveChat()
 	s.follow("docs/production.md")
+	web1.expect("haldir status", []string{"OK: web2 serves, web1 can take over."})
 	web2.expect("cat /etc/haldir/haldir.toml", []string{`linger = "45s"`})
+	for _, h := range []host{web1, web2} {
+		h.expect("stat -c %a /etc/haldir/haldir.toml", []string{"600"}) // it has the chat's URL
+	}
 	monitor.expectTestAlarm("docs/production.md")
 	monitor.await("curl -s --noproxy '*' localhost:9090/api/v1/rules | grep -o HaldirNotServed", "HaldirNotServed")
 	monitor.await("curl -s --noproxy '*' -o /dev/null -w '%{http_code}' 192.0.2.100", "200")

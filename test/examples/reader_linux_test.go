@@ -1,8 +1,11 @@
 package examples
 
 import (
+	"os"
+	"path"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -18,6 +21,8 @@ var (
 	editHeading = regexp.MustCompile(`^# in (\S+) of (/\S+) on (.*)\n`)
 	// appendHeading matches the first line of tables to add, as "# at the end of /etc/haldir/haldir.toml on lvs1".
 	appendHeading = regexp.MustCompile(`^# at the end of (/\S+) on (.*)\n`)
+	// upload matches a copy to a directory on another machine, as "scp /etc/haldir/pair.key 192.0.2.3:/etc/haldir/".
+	upload = regexp.MustCompile(`^scp (/\S+) (\S+):(/\S+/)$`)
 	// readOnly matches commands that change nothing. Like a reader, the test repeats them until the output is right.
 	readOnly = regexp.MustCompile(`^(curl|promtool query|ip -brief|ip route (get|show)|ss|dig|ping|conntrackd -e|` +
 		`haldir (check|status|arp|connections|doctor|events|trace|realserver (status|verify)))\b`)
@@ -41,7 +46,8 @@ func (s *site) follow(page string) {
 		for _, step := range s.stepsDueBefore(b) {
 			s.followStep(step)
 		}
-		if !b.IsForIPv6() {
+		forThisSite := s.variant == "" || b.IsFor(s.variant)
+		if forThisSite && !b.IsForIPv6() {
 			s.followBlock(b)
 		}
 	}
@@ -121,6 +127,8 @@ func (s *site) play(block string) {
 			switch {
 			case command == "reboot":
 				h.reboot()
+			case upload.MatchString(command):
+				h.upload(command)
 			case strings.HasPrefix(command, "haldir init "):
 				s.printed = h.runInit(command)
 			default:
@@ -128,6 +136,18 @@ func (s *site) play(block string) {
 			}
 		}
 		lines = lines[nextPrompt:]
+	}
+}
+
+// upload stands in for scp as root, which keeps the mode of a new file.
+func (h host) upload(command string) {
+	h.site.Helper()
+	m := upload.FindStringSubmatch(command)
+	file, machine, directory := m[1], m[2], m[3]
+	mode, err := strconv.ParseUint(h.run("stat -c %a "+file), 8, 32)
+	testenv.Must(h.site, err)
+	for _, to := range h.site.hostsNamed(machine) {
+		to.shell.Write(directory+path.Base(file), h.run("cat "+file)+"\n", os.FileMode(mode))
 	}
 }
 

@@ -21,7 +21,7 @@ func TestConfigsAreThoseOfTheManual(t *testing.T) {
 // The acceptance table and other tests read the guides' configs from files, so those must match haldir init.
 func TestStoredConfigsAreCurrent(t *testing.T) {
 	var commands []string
-	for _, page := range []string{"README.md", "docs/production.md", "docs/production-lvs.md"} {
+	for _, page := range []string{"README.md", "docs/production.md"} {
 		for _, b := range testenv.Blocks(t, page) {
 			if command := b.InitCommand(); command != "" {
 				commands = append(commands, command)
@@ -40,11 +40,10 @@ func TestStoredConfigsAreCurrent(t *testing.T) {
 }
 
 func TestProductionConfigsAreValid(t *testing.T) {
-	guides := map[string]string{"": "docs/production.md", "DR": "docs/production-lvs.md", "NAT": "docs/production-lvs.md"}
-	for variant, page := range guides {
-		cfg := loadText(t, testenv.GuideConfig(t, page, variant), "web1")
+	for _, variant := range []string{"Proxies", "DR", "NAT"} {
+		cfg := loadText(t, testenv.GuideConfig(t, "docs/production.md", variant), "web1")
 		if !cfg.UsesHMAC() || !cfg.API.Listen.IsValid() {
-			t.Errorf("%s %s lacks signed adverts or metrics", page, variant)
+			t.Errorf("the config for %s lacks signed adverts or metrics", variant)
 		}
 	}
 }
@@ -56,7 +55,7 @@ func TestProductionExampleMatchesTheGuide(t *testing.T) {
 		`{ process = "haproxy" },`, "",
 		`name = "haproxy-port-80", `, "",
 		`name = "haproxy-port-443", check = { port = 443 }, every = "300ms"`, "check = { port = 443 }",
-	).Replace(testenv.GuideConfig(t, "docs/production.md", ""))
+	).Replace(testenv.GuideConfig(t, "docs/production.md", "Proxies"))
 	example := testenv.Page(t, "etc/examples/production-pair.toml")
 	if changes := load.Changes(loadText(t, guide, "web1"), loadText(t, example, "web1")); len(changes) > 0 {
 		t.Errorf("production-pair.toml differs from docs/production.md: %q", changes)

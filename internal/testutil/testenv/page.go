@@ -46,10 +46,11 @@ type Block struct {
 }
 
 // IsFor reports whether the block is for a variant of its page. A heading of the third level names the variants that
-// its blocks are for, as "### DR and NAT" does. All other blocks are for every variant.
+// its blocks are for, as "### DR and NAT" does. All other blocks are for every variant, as are those under
+// "### All setups".
 func (b Block) IsFor(variant string) bool {
 	variants, restricted := strings.CutPrefix(b.Heading, "### ")
-	return !restricted || slices.Contains(strings.Split(variants, " and "), variant)
+	return !restricted || variants == "All setups" || slices.Contains(strings.Split(variants, " and "), variant)
 }
 
 // IsForIPv6 reports whether the block is in the section that adds IPv6 to the recipe of its page.
