@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/lab/guest"
+	testvm "github.com/haldir-lb/haldir/internal/lab/guest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
@@ -151,7 +151,7 @@ func (s *site) unloadFTPHelper() {
 		if _, err := os.Stat("/sys/module/" + config.FTPModule); err != nil {
 			return "", true
 		}
-		if _, inside := guest.Inside(); !inside {
+		if _, inside := testvm.Inside(); !inside {
 			s.Skip("this kernel has " + config.FTPModule + " already")
 		}
 		out, err := exec.Command("/sbin/modprobe", "-r", config.FTPModule).CombinedOutput()
