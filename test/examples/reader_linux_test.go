@@ -1,11 +1,9 @@
 package examples
 
 import (
-	"os"
 	"path"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -139,15 +137,13 @@ func (s *site) play(block string) {
 	}
 }
 
-// upload stands in for scp as root, which keeps the mode of a new file.
+// upload stands in for scp as root. Pages only use that for the pair key, whose mode scp would keep.
 func (h host) upload(command string) {
 	h.site.Helper()
 	m := upload.FindStringSubmatch(command)
 	file, machine, directory := m[1], m[2], m[3]
-	mode, err := strconv.ParseUint(h.run("stat -c %a "+file), 8, 32)
-	testenv.Must(h.site, err)
 	for _, to := range h.site.hostsNamed(machine) {
-		to.shell.Write(directory+path.Base(file), h.run("cat "+file)+"\n", os.FileMode(mode))
+		to.shell.Write(directory+path.Base(file), h.run("cat "+file)+"\n", 0o600)
 	}
 }
 
