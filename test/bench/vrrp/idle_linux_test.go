@@ -61,7 +61,7 @@ type idlePair struct{ master, backup *testenv.Process }
 func (s idleSetup) startHaldir(b *testing.B, binary string) *idlePair {
 	m := s.newHosts(b)
 	if s.page == "" {
-		return m.startIdle(func(node string) *testenv.Process { return m.startHaldir(binary, node) })
+		return m.startIdle(func(node string) *testenv.Process { return m.startHaldir(ownCopy(b, binary), node) })
 	}
 	config := testenv.Page(b, s.page)
 	if strings.HasSuffix(s.page, ".md") {
@@ -78,7 +78,7 @@ func (s idleSetup) startHaldir(b *testing.B, binary string) *idlePair {
 		testenv.Must(b, err)
 		testenv.Must(b, os.WriteFile(filepath.Join(m.dir, "pair.key"), key, 0o600))
 	}
-	return m.startIdle(func(node string) *testenv.Process { return m.startHaldirWith(binary, node, text) })
+	return m.startIdle(func(node string) *testenv.Process { return m.startHaldirWith(ownCopy(b, binary), node, text) })
 }
 
 func (s idleSetup) startKeepalived(b *testing.B, binary string, every time.Duration) *idlePair {
@@ -89,7 +89,16 @@ func (s idleSetup) startKeepalived(b *testing.B, binary string, every time.Durat
 		_, err := os.Stat(strings.Fields(s.script)[0]) // keepalived would run without a missing script
 		testenv.Must(b, err)
 	}
-	return m.startIdle(func(node string) *testenv.Process { return m.startKeepalived(binary, node) })
+	return m.startIdle(func(node string) *testenv.Process { return m.startKeepalived(ownCopy(b, binary), node) })
+}
+
+// ownCopy copies a binary for one node, which then shares none of its pages, as if it had a machine to itself.
+func ownCopy(b *testing.B, binary string) (path string) {
+	data, err := os.ReadFile(binary)
+	testenv.Must(b, err)
+	path = filepath.Join(b.TempDir(), filepath.Base(binary))
+	testenv.Must(b, os.WriteFile(path, data, 0o755))
+	return path
 }
 
 // newHosts returns two hosts, with HAProxy if the setup checks one.
