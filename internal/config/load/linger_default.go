@@ -44,7 +44,18 @@ func (l *loader) deriveLingers() {
 func isPlain(c *config.Config, v *config.VRRP) bool {
 	routed := len(v.Peers) > 0 || len(v.Routes) > 0 || len(v.Rules) > 0
 	mayBeGateway := len(v.Interfaces()) > 1 || c.GroupOf(v.Name) != nil
-	return !routed && !mayBeGateway && c.LingerObstacle(*v) == "" && !slices.ContainsFunc(v.Track, checksDatabase)
+	mayHaveOneWriter := slices.ContainsFunc(v.Track, checksDatabase) || runsScriptAsBackup(v)
+	return !routed && !mayBeGateway && !mayHaveOneWriter && c.LingerObstacle(*v) == ""
+}
+
+// runsScriptAsBackup reports whether a block runs a script when this node gives up the VIPs. Such a script may demote
+// the local server or unmount its storage, and lingering clients would keep getting errors instead of reconnecting.
+func runsScriptAsBackup(v *config.VRRP) bool {
+	if v.Notify == nil {
+		return false
+	}
+	hasScript := func(state string) bool { return v.Notify.On[state].Command != nil }
+	return slices.ContainsFunc([]string{"backup", "fault", "stop", "any"}, hasScript)
 }
 
 func checksTCPServer(t config.Tracker) bool {

@@ -32,6 +32,11 @@ func TestLingerIsDerivedOnlyForPlainLayouts(t *testing.T) {
 		proxyTracker + "rules = ['from 192.0.2.100 lookup 100 priority 1000']": false,
 		proxyTracker + "also = ['10.0.0.1/24 dev eth1']":                       false,
 
+		proxyTracker + "notify.backup = ['/bin/true']":              false,
+		proxyTracker + "notify.any = ['/bin/true']":                 false,
+		proxyTracker + "notify.master = ['/bin/true']":              true,
+		proxyTracker + "notify.any = { url = 'http://192.0.2.9/' }": true,
+
 		tcpService + "protocol = 'udp'": false,
 		tcpService + "stateless = true": false,
 
