@@ -35,6 +35,18 @@ func TestStallsOnlyCountWhileTheOldMasterIsHeard(t *testing.T) {
 	wantWatch("after the freeze", true)
 }
 
+func TestDerivedLingerGivesUpOnADeadOldMasterSooner(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.successor.view.Routers[0].LingerDerived = true
+	p.handOver()
+	p.passUnheard(2*time.Second + 2*peermsg.EveryInLinger)
+	p.successor.want("after a freeze of 2 s", "relay")
+	p.passUnheard(600 * time.Millisecond)
+	p.successor.want("before a client's retransmission at 3.3 s")
+	p.exchange()
+	p.successor.want("once the old master is back", "relay")
+}
+
 func TestStalledConnectionsAreCountedAndWarnedOfTwice(t *testing.T) {
 	p := newPair(t, longest, longest)
 	p.handOver()
