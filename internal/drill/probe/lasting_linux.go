@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -21,6 +22,8 @@ const (
 	aliveEvery = time.Second
 	// aliveTimeout is how long a connection may take at the end to show that it works. After that it counts as hanging.
 	aliveTimeout = 3 * aliveEvery
+	// reconnectTimeout only has to cover one round trip; see Lasting.clearLeftovers.
+	reconnectTimeout = 500 * time.Millisecond
 )
 
 // errSilent is the state of a hanging connection.
@@ -35,6 +38,7 @@ type connection struct {
 	*net.TCPConn
 	// ended receives the error that ended the connection, or io.EOF if the server closed it normally.
 	ended chan error
+	reset bool // Count has found it reset
 }
 
 // OpenLasting opens count connections to an address, in the network namespace of the calling thread. The timeout
@@ -91,6 +95,7 @@ func (l Lasting) Count(since time.Time) report.Lasting {
 			continue
 		case errors.Is(err, unix.ECONNRESET):
 			result.Reset++
+			c.reset = true
 		default:
 			result.Hanging++
 		}
@@ -99,6 +104,27 @@ func (l Lasting) Count(since time.Time) report.Lasting {
 	}
 	slices.Sort(result.Errors)
 	return result
+}
+
+// clearLeftovers makes the server drop its end of the connections that Count has found reset. If the backup sent those
+// resets, the node that has the VIP back doesn't know about them, and its next linger would wait for the connections.
+//
+// It connects again from the same port. A server that still has the old connection answers with an ACK, to which this
+// host's kernel replies with a reset (RFC 9293, section 3.5.1).
+func (l Lasting) clearLeftovers() {
+	var attempts sync.WaitGroup
+	for _, c := range l {
+		if !c.reset {
+			continue
+		}
+		attempts.Go(func() {
+			dialer := net.Dialer{LocalAddr: c.LocalAddr(), Timeout: reconnectTimeout}
+			if conn, err := dialer.Dial("tcp", c.RemoteAddr().String()); err == nil {
+				_ = conn.Close()
+			}
+		})
+	}
+	attempts.Wait()
 }
 
 // state returns nil if the connection is open and receives a packet after the time since. Otherwise it returns the

@@ -71,6 +71,33 @@ func TestLastingCountsConnectionsByTheirState(t *testing.T) {
 	}
 }
 
+// Only a segment from the same port reaches what's left of the connection on the server.
+func TestProbeConnectsAgainFromThePortOfAResetConnection(t *testing.T) {
+	listener, err := net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	testenv.Must(t, err)
+	defer func() { _ = listener.Close() }()
+	testenv.Must(t, listener.SetDeadline(time.Now().Add(testenv.Patience)))
+	opened, err := OpenLasting(t.Context(), addressOf(listener.Addr()), 1, testenv.Patience)
+	testenv.Must(t, err)
+	first, err := listener.AcceptTCP()
+	testenv.Must(t, err)
+	testenv.Must(t, first.SetLinger(0))
+	testenv.Must(t, first.Close())
+
+	l := newLocal(nil)
+	l.lasting = []Lasting{opened}
+	l.stop = func() []blindPeriod { return nil }
+	l.restore = func() error { return nil }
+	_, _, err = l.Stop(t.Context())
+	testenv.Must(t, err)
+	second, err := listener.AcceptTCP()
+	testenv.Must(t, err)
+	defer func() { _ = second.Close() }()
+	if got, want := second.RemoteAddr().String(), first.RemoteAddr().String(); got != want {
+		t.Errorf("the probe connected from %s, want %s", got, want)
+	}
+}
+
 func TestRemoteProbeOpensConnectionsForTheReturn(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()

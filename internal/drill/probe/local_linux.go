@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -193,6 +194,7 @@ func (l *local) finish(exchanges []exchange) (report.Clients, error) {
 	end := time.Now()
 	lasting := slicesx.Map(l.lasting, func(opened Lasting) report.Lasting { return opened.Count(end) })
 	l.countReturning(&c, end)
+	slices.Concat(l.lasting...).clearLeftovers()
 	if err := l.restore(); err != nil {
 		return c, fmt.Errorf("restoring the kernel parameters that the probe changed: %w", err)
 	}
