@@ -102,6 +102,23 @@ func (t *Trial) IsNew(check healthcheck.Target) bool { return t.isNew[check.ID] 
 // Record adds the verdicts of checks that have been tried, by target ID.
 func (t *Trial) Record(verdicts map[string]healthcheck.Verdict) { maps.Copy(t.in.Health, verdicts) }
 
+// Share takes other's verdicts for those of the checks that both configs have, and returns the remaining checks. If a
+// check ran once for each config, a flaky server could make one of them look worse.
+func (t *Trial) Share(other *Trial, checks []healthcheck.Target) (remaining []healthcheck.Target) {
+	verdicts := make(map[healthcheck.Target]healthcheck.Verdict)
+	for _, target := range slices.Concat(other.in.Probes.Targets, other.in.Probes.VIPProbes) {
+		verdicts[withoutID(target)] = other.in.Health[target.ID]
+	}
+	for _, check := range checks {
+		if v, shared := verdicts[withoutID(check)]; shared {
+			t.in.Health[check.ID] = v
+		} else {
+			remaining = append(remaining, check)
+		}
+	}
+	return remaining
+}
+
 // Pools returns the pools that follow from the verdicts so far. before holds the pools that they would replace, for the
 // quorum's hysteresis, and may be nil.
 func (t *Trial) Pools(before map[ipvsctl.ServiceKey]Pool) map[ipvsctl.ServiceKey]Pool {

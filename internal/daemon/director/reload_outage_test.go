@@ -55,14 +55,18 @@ func (p *pairOfNodes) setServers(passes func(healthcheck.Target) bool) {
 
 // runChecks gives each node the verdicts of its running config's checks.
 func (p *pairOfNodes) runChecks() {
-	for _, n := range p.nodes {
-		var targets []healthcheck.Target
-		n.onLoop(func() { targets = n.director.health.probes.Targets })
-		for _, t := range targets {
+	for name, n := range p.nodes {
+		for _, t := range p.targetsOf(name) {
 			n.sendVerdict(t.ID, verdictOf(t, (*n.passes.Load())(t)).Status)
 		}
 	}
 	synctest.Wait()
+}
+
+func (p *pairOfNodes) targetsOf(name string) (targets []healthcheck.Target) {
+	n := p.nodes[name]
+	n.onLoop(func() { targets = n.director.health.probes.Targets })
+	return targets
 }
 
 // withServers runs a test with a pair whose servers work.
@@ -149,12 +153,12 @@ func TestReloadIsOnlyRefusedForAQuorumThatItLoses(t *testing.T) {
 		p.setServers(serversFail)
 		apply(p, wrongPort)
 	})
-	withServers(t, "another service has an outage", func(_ *testing.T, p *pairOfNodes) {
-		apply(p, configText(51, 1)+wrongService)
-		p.confirm("lvs1")
-		p.runChecks()
-		settle(5 * time.Second)
-		apply(p, wrongPort+wrongService)
+	withServers(t, "only the master has lost the servers", func(_ *testing.T, p *pairOfNodes) {
+		for _, target := range p.targetsOf("lvs1") {
+			p.nodes["lvs1"].sendVerdict(target.ID, healthcheck.Down)
+		}
+		settle(2 * time.Second)
+		apply(p, wrongPort)
 	})
 	withServers(t, "haldir check", func(t *testing.T, p *pairOfNodes) {
 		p.setServers(func(check healthcheck.Target) bool {
@@ -165,6 +169,51 @@ func TestReloadIsOnlyRefusedForAQuorumThatItLoses(t *testing.T) {
 		files = slices.Clone(files)
 		files[0].Text = wrongPort
 		p.reloadTo(wrongPort, api.ReconfigureRequest{DryRun: true, Change: &api.Change{From: "lvs1", Files: files}})
+	})
+}
+
+func TestDeadServiceLeavesTheOthersGuarded(t *testing.T) {
+	withDeadService := func(name string, test func(*testing.T, *pairOfNodes)) {
+		withServers(t, name, func(t *testing.T, p *pairOfNodes) {
+			p.reloadTo(configText(51, 1)+wrongService, api.ReconfigureRequest{Pair: true})
+			p.confirm("lvs1")
+			p.runChecks()
+			settle(5 * time.Second)
+			test(t, p)
+		})
+	}
+	change := func(p *pairOfNodes, text string, force bool) {
+		p.reloadTo(text, api.ReconfigureRequest{Pair: true, Force: force})
+		p.wantRunning(text)
+		p.runChecks()
+		settle(30 * time.Second)
+	}
+	withDeadService("a typo is refused", func(t *testing.T, p *pairOfNodes) {
+		for _, request := range []api.ReconfigureRequest{{DryRun: true, Force: true}, {}, {Pair: true}} {
+			result := p.reloadTo(wrongPort+wrongService, request)
+			if result.Applied || (request.DryRun && !slices.Equal(result.BelowQuorum, []string{"web"})) {
+				t.Errorf("%+v: %+v, want a refusal because of web", request, result)
+			}
+		}
+	})
+	withDeadService("a forced typo is rolled back", func(_ *testing.T, p *pairOfNodes) {
+		change(p, wrongPort+wrongService, true)
+		p.wantRunning(configText(51, 1) + wrongService)
+	})
+	withDeadService("a failed repair stays", func(_ *testing.T, p *pairOfNodes) {
+		text := otherCheck + strings.Replace(wrongService, "tcp", "http", 1)
+		change(p, text, false)
+		p.confirm("lvs1")
+		p.wantRunning(text)
+	})
+	withDeadService("a repair with a typo is left to the operator", func(t *testing.T, p *pairOfNodes) {
+		text := wrongPort + strings.Replace(wrongService, `"tcp"`, `"tcp", port = 80`, 1)
+		change(p, text, true)
+		p.wantRunning(text)
+		_, err := p.nodes["lvs1"].director.backend.Confirm(t.Context(), api.ConfirmRequest{})
+		if !errors.Is(err, api.ErrInvalid) {
+			t.Errorf("confirm: %v, want a refusal", err)
+		}
 	})
 }
 
@@ -253,6 +302,17 @@ func TestChangeSurvivesAnOutageThatItDidNotCause(t *testing.T) {
 		p.wire.setCut(true)
 		p.nodes["lvs1"].director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: netif.Link{Name: "eth0"}})
 	}
+	flap := func(p *pairOfNodes) {
+		fail(p)
+		for _, n := range p.nodes {
+			runs := make(map[string]int)
+			everyOtherTime := func(t healthcheck.Target) bool {
+				runs[t.ID]++
+				return runs[t.ID]%2 == 1
+			}
+			n.passes.Store(&everyOtherTime)
+		}
+	}
 	nothing := func(*pairOfNodes) {}
 	tests := map[string]struct {
 		text          string
@@ -260,6 +320,7 @@ func TestChangeSurvivesAnOutageThatItDidNotCause(t *testing.T) {
 	}{
 		"no outage":                     {otherCheck, nothing, nothing},
 		"servers fail after new weight": {configText(51, 7), nothing, fail},
+		"servers flap after new weight": {configText(51, 7), nothing, flap},
 		"servers fail after new check":  {otherCheck, nothing, fail},
 		"new tracker fails later":       {rightTracker, nothing, fail},
 		"new service":                   {configText(51, 1) + wrongService, nothing, nothing},

@@ -59,7 +59,8 @@ type RouterOutage struct {
 type blame struct {
 	// what describes the outage. It's empty if there's none, or if the change didn't cause it.
 	what string
-	// certain is false if the change concerns what has failed, but this node has no proof that it's the cause.
+	// certain is false if the change concerns what has failed, but this node has no proof that it's the cause. It's
+	// also false if a rollback might undo a repair, because only the operator can weigh one outage against another.
 	certain bool
 }
 
@@ -71,7 +72,7 @@ func (b blame) or(other blame) blame {
 	return other
 }
 
-// guarded reports whether a change is waiting to be confirmed, and was made while clients were being served.
+// guarded reports whether a change is waiting to be confirmed.
 func (r Rollback) guarded() bool { return !r.Until.IsZero() && !r.Changed.IsZero() }
 
 // watchOutage rolls back an unconfirmed change that has caused an outage. It works in the background.
@@ -86,7 +87,7 @@ func (r *Reloader) watchOutage(s State, now time.Time) {
 		}
 		ctx := r.env.As("haldir: the change caused an outage")
 		outage, err := r.node.Outage(ctx)
-		if err != nil || !outage.Exists {
+		if err != nil || !outage.beyond(s.DownBefore).Exists {
 			return
 		}
 		found := r.blame(ctx, s, outage)
@@ -124,7 +125,7 @@ func (r *Reloader) CheckServed(ctx context.Context) error {
 		return nil
 	}
 	outage, err := r.node.Outage(ctx)
-	if err != nil || !outage.Exists {
+	if err != nil || !outage.beyond(s.DownBefore).Exists {
 		return err
 	}
 	if found := r.blame(ctx, s, outage); found.what != "" {
@@ -134,19 +135,21 @@ func (r *Reloader) CheckServed(ctx context.Context) error {
 	return nil
 }
 
-// blame works out whether the last change in s has caused the outage.
+// blame works out whether the last change in s has caused any part of the outage.
 func (r *Reloader) blame(ctx context.Context, s State, outage Outage) blame {
 	previous, err := r.loadPrevious(s)
 	if err != nil {
 		return blame{} // there's no way back either
 	}
-	found := r.blamePools(ctx, previous, outage.Services)
-	for _, router := range outage.Routers {
+	since := outage.beyond(s.DownBefore)
+	found := r.blamePools(ctx, previous, since.Services)
+	for _, router := range since.Routers {
 		if found.certain {
 			break
 		}
 		found = found.or(r.blameRouter(ctx, previous, s.Config, router))
 	}
+	found.certain = found.certain && !s.DownBefore.mayBeRepaired(previous, s.Config, outage.Down(s.Config))
 	return found
 }
 
@@ -167,9 +170,12 @@ func (r *Reloader) blamePools(ctx context.Context, previous *config.Config, serv
 		return was[key] != nil && now[key] != nil && services[now[key].Name]
 	}
 	// The running config goes last, so that servers that are just recovering don't count against it.
-	before := r.tryAll(ctx, running, previous, suspect).Pools(nil)
+	control := r.tryAll(ctx, running, previous, suspect)
+	before := control.Pools(nil)
 	couldWork := func(key ipvsctl.ServiceKey) bool { return suspect(key) && !fails(before[key]) }
-	after := r.tryAll(ctx, running, current, couldWork).Pools(nil)
+	trial := desired.NewTrial(running, current)
+	trial.Record(r.try(ctx, trial.Share(control, trial.Checks(couldWork))))
+	after := trial.Pools(nil)
 	possibly := func(key ipvsctl.ServiceKey) bool { return couldWork(key) && fails(after[key]) }
 	certainly := func(key ipvsctl.ServiceKey) bool { return possibly(key) && before[key].Quorum == desired.QuorumMet }
 

@@ -274,8 +274,9 @@ func (r *Reloader) activate(
 		s.Refusal = ""
 		s.Outage = ""
 		s.Rollback.changed(at, request, next.before)
-		if next.Differs() && !next.IsRollback && !next.InOutage {
+		if next.Differs() && !next.IsRollback {
 			s.Changed = at
+			s.DownBefore = next.Down
 		}
 		if next.filesDiffer {
 			s.RolledBack = at

@@ -74,8 +74,8 @@ type Preview struct {
 	Untested []string
 	// Taken lists the new VIPs that another host already answers for.
 	Taken []Taken
-	// InOutage is true if some clients aren't being served before the reload.
-	InOutage bool
+	// Down is what isn't being served before the reload.
+	Down Down
 }
 
 // Options configures a Reloader. director.Options describes the fields.

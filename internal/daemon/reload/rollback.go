@@ -25,9 +25,10 @@ type Rollback struct {
 	// Until is when the previous config will be restored unless an operator confirms the running one. It's zero if no
 	// change is waiting to be confirmed.
 	Until time.Time `json:"until"`
-	// Changed is when the last change was made. It's zero if that was a rollback or was made during an outage, because
-	// an outage is then no reason to undo it.
-	Changed time.Time `json:"changed,omitzero"`
+	// Changed is when the last change was made, or zero if that was a rollback. DownBefore is what wasn't being served
+	// at that time, and is therefore no reason to undo the change.
+	Changed    time.Time `json:"changed,omitzero"`
+	DownBefore Down      `json:"down_before,omitzero"`
 	// RolledBack is when a rollback left the node running an older config than the one in its config files. It's zero
 	// if that isn't the case.
 	RolledBack time.Time `json:"rolled_back"`
@@ -43,6 +44,14 @@ const retryRollback = 30 * time.Second
 // WaitsOnPair reports whether a change made with haldir reload --pair is waiting to be confirmed.
 func (r Rollback) WaitsOnPair() bool { return r.From != "" && !r.Until.IsZero() }
 
+// ChangedWhileServed returns Changed, or zero if some clients already weren't being served then.
+func (r Rollback) ChangedWhileServed() time.Time {
+	if !r.DownBefore.isEmpty() {
+		return time.Time{}
+	}
+	return r.Changed
+}
+
 // changed updates r after a reload or rollback, and starts the confirmation timer if the request asks for one. replaced
 // is the config that was running before, or nil if the new one is no different.
 func (r *Rollback) changed(now time.Time, request api.ReconfigureRequest, replaced *config.Config) {
@@ -52,6 +61,7 @@ func (r *Rollback) changed(now time.Time, request api.ReconfigureRequest, replac
 		next.previous = r.previous
 		next.secrets = r.secrets
 		next.Changed = r.Changed
+		next.DownBefore = r.DownBefore
 		if request.Change != nil { // a confirmed change may still have to be installed
 			next.From = r.From
 			next.Before = r.Before

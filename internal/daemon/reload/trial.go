@@ -24,8 +24,8 @@ const (
 )
 
 // tryChecks runs the new and changed health checks of the config next. It returns warnings about the real servers that
-// fail them, and the names of the services that work now but would fall below their quorum. During an outage it returns
-// no such services, because the reload may be the repair.
+// fail them, and the names of the services that work now but would fall below their quorum. It leaves out those whose
+// clients aren't being served anyway, because the reload may be the repair.
 func (r *Reloader) tryChecks(ctx context.Context, next *config.Config) (warnings, belowQuorum []string, err error) {
 	current, next := changedParts(r.State().Config, next)
 	if len(next.Services) == 0 {
@@ -53,12 +53,17 @@ func (r *Reloader) tryChecks(ctx context.Context, next *config.Config) (warnings
 		return warnings, nil, nil
 	}
 	outage, err := r.node.Outage(ctx)
-	if err != nil || outage.Exists {
+	if err != nil {
 		return warnings, nil, err
 	}
+	down := outage.Down(running.Config)
+	services := listeners(current)
+	needed := func(key ipvsctl.ServiceKey) bool {
+		return lost(key) && services[key] != nil && !down.hasService(services[key].Name)
+	}
 	// The servers may have failed just now, in which case the running config would lose them too.
-	control := r.tryAll(ctx, running, current, lost).Pools(running.Pools)
-	lostByChange := func(key ipvsctl.ServiceKey) bool { return lost(key) && !control[key].Below() }
+	control := r.tryAll(ctx, running, current, needed).Pools(running.Pools)
+	lostByChange := func(key ipvsctl.ServiceKey) bool { return needed(key) && !control[key].Below() }
 	return warnings, servicesAt(next, lostByChange), nil
 }
 
