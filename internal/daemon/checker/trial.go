@@ -13,7 +13,8 @@ const (
 	// TrialTimeout is the longest that a trial takes. It leaves time for two checks that time out with the default
 	// settings.
 	TrialTimeout = 5 * time.Second
-	// A check only fails a trial if it fails trialFall times in a row, so that one lost packet decides nothing.
+	// A check only fails a trial if it fails as often in a row as its fall setting says, or until the time is up. Either
+	// way it takes at least trialFall failures, so that one lost packet decides nothing.
 	trialFall  = 2
 	trialPause = 500 * time.Millisecond // between those attempts
 )
@@ -26,7 +27,7 @@ func try(ctx context.Context, targets []healthcheck.Target) map[string]healthche
 	pending := make(map[string]bool, len(targets))
 	for i := range targets {
 		t := &targets[i]
-		t.Fall = trialFall
+		t.Fall = max(t.Fall, trialFall)
 		t.EveryDoubt = trialPause
 		pending[t.ID] = true
 	}
@@ -34,10 +35,18 @@ func try(ctx context.Context, targets []healthcheck.Target) map[string]healthche
 	ctx, cancel := context.WithTimeout(ctx, TrialTimeout)
 	defer cancel()
 	record := func(v healthcheck.Verdict) {
-		if !pending[v.ID] || v.Falling > 0 {
+		if !pending[v.ID] {
+			return
+		}
+		if v.Falling > 0 {
+			if v.Falling >= trialFall { // this stands unless a later attempt says otherwise
+				v.Status = healthcheck.Down
+				decided[v.ID] = v
+			}
 			return
 		}
 		delete(pending, v.ID)
+		delete(decided, v.ID)
 		if v.Status != healthcheck.Unknown {
 			decided[v.ID] = v
 		}

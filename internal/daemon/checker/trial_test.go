@@ -40,12 +40,20 @@ func TestTrialOnlyFailsChecksThatKeepFailing(t *testing.T) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 	})
+	var attempts atomic.Int32
+	flaky := httpTarget(t, "flaky", func(w http.ResponseWriter, _ *http.Request) {
+		if attempts.Add(1) <= 2 {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	})
+	flaky.Fall = 3
 	invalid := target("invalid", answers)
 	invalid.Type = "nonsense"
 
-	got := r.try(target("answers", answers), target("refuses", refuses), stumbles, invalid)
+	got := r.try(target("answers", answers), target("refuses", refuses), stumbles, flaky, invalid)
 	want := map[string]healthcheck.Status{
 		"answers": healthcheck.Up, "refuses": healthcheck.Down, "stumbles": healthcheck.Up, "invalid": "",
+		"flaky": healthcheck.Up,
 	}
 	for id, status := range want {
 		if got[id].Status != status {
@@ -60,12 +68,14 @@ func TestTrialOnlyFailsChecksThatKeepFailing(t *testing.T) {
 func TestTrialDoesNotWaitForASlowCheck(t *testing.T) {
 	testenv.Long(t)
 	r := startChecker(t)
-	answers, _ := servers(t)
+	answers, refuses := servers(t)
+	patient := target("patient", refuses)
+	patient.Fall = 100
 	hangs := httpTarget(t, "hangs", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	hangs.Every = time.Hour
 	hangs.Timeout = time.Hour
-	got := r.try(hangs, target("answers", answers))
-	if len(got) != 1 || got["answers"].Status != healthcheck.Up {
-		t.Errorf("verdicts %+v, want only that of the server that answers", got)
+	got := r.try(hangs, patient, target("answers", answers))
+	if len(got) != 2 || got["answers"].Status != healthcheck.Up || got["patient"].Status != healthcheck.Down {
+		t.Errorf("verdicts %+v, want only those of the servers that answer or refuse", got)
 	}
 }
