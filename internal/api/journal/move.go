@@ -13,8 +13,8 @@ type Move struct {
 	// absent if there was no such master, or if the node didn't hear it.
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"`
-	// Kind is "failure", "planned", "drill", "start" if no other master was heard, or "unknown" if the old master didn't
-	// report why it gave up the role. More kinds may follow.
+	// Kind is "failure", "planned", "drill", "start" if no other master was heard, "split-brain" if one of two masters
+	// gave way, or "unknown" if the other node didn't report why. More kinds may follow.
 	Kind  MoveKind `json:"kind"`
 	Cause string   `json:"cause"` // why it happened, for people
 	// Request is the command that caused the move, if the node knows of one.
@@ -31,6 +31,8 @@ const (
 	MoveDrill   MoveKind = "drill"
 	MoveStart   MoveKind = "start"
 	MoveUnknown MoveKind = "unknown"
+
+	MoveSplitBrain MoveKind = "split-brain" // the old master gave way to a node that was master too
 )
 
 // Request is a command that moves VIPs.

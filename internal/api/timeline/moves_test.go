@@ -45,6 +45,7 @@ func TestMovesCombineTheAccountsOfBothNodes(t *testing.T) {
 	const failure, planned = journal.MoveFailure, journal.MovePlanned
 	silence := move("a", "b", failure, "silence")
 	away, back := move("a", "b", planned, "away"), move("b", "a", planned, "back")
+	yielded := move("b", "a", journal.MoveSplitBrain, "outranked")
 	asked := away
 	asked.Request = journal.Request{Command: "failover", Node: "a", By: "alice"}
 	several := away
@@ -69,8 +70,8 @@ func TestMovesCombineTheAccountsOfBothNodes(t *testing.T) {
 			recorded(600, "a", move("a", "b", failure, "stalled")), recorded(10, "b", silence),
 			"10 web a>b failure on a, stalled"},
 		"a split brain ends": {
-			nil, slices.Concat(recorded(10, "b", silence), recorded(12, "b", back)),
-			"10 web a>b failure silence; 12 web b>a planned back"},
+			nil, slices.Concat(recorded(10, "b", silence), recorded(12, "b", yielded)),
+			"10 web a>b failure silence; 12 web b>a split-brain outranked"},
 		"back and forth": {
 			slices.Concat(recorded(10, "a", away), recorded(11, "a", back), recorded(12, "a", away)),
 			slices.Concat(recorded(10, "b", away), recorded(11, "b", back), recorded(12, "b", away)),

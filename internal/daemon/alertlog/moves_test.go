@@ -4,7 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -51,6 +53,35 @@ func TestFlapping(t *testing.T) {
 		}
 		if got := moves.Flapping(start); got != test.want {
 			t.Errorf("%s: flapping is %v", name, got)
+		}
+	}
+}
+
+func TestGivingWayIsOnlyPlannedIfTheOtherNodeWasBackup(t *testing.T) {
+	longMaster := peermsg.Router{State: "master", Priority: 150, StateAgeMS: 60_000}
+	backup := peermsg.Router{State: "backup", Priority: 150, StateAgeMS: 60_000}
+	tests := map[string]struct {
+		report peermsg.Router
+		ago    time.Duration
+		want   journal.MoveKind
+	}{
+		"it preempts":                  {backup, time.Second, journal.MovePlanned},
+		"it has reported that already": {peermsg.Router{State: "master", StateAgeMS: 5}, 0, journal.MovePlanned},
+		"it was cut off":               {longMaster, time.Minute, journal.MoveSplitBrain},
+		"only its adverts were lost":   {longMaster, 0, journal.MoveSplitBrain},
+		"it hasn't reported for long":  {backup, time.Minute, journal.MoveUnknown},
+		"an owner may have rebooted":   {peermsg.Router{State: "master", Priority: 255}, time.Minute, journal.MoveUnknown},
+	}
+	for name, test := range tests {
+		logger := newTestLogger(t)
+		logger.hear(test.report, false /* maintenance */)
+		logger.v.Now = start.Add(test.ago)
+		yield := vrrp.Transition{
+			Router: "edge", From: vrrp.Master, To: vrrp.Backup, Reason: vrrp.ReasonHigherPriority, Master: lvs1,
+		}
+		logger.Transition(yield, desired.Role{}, Intent{}, logger.v.Now)
+		if events := logger.Advance(logger.v); len(events) != 1 || events[0].Move.Kind != test.want {
+			t.Errorf("%s: %+v, want one move of the kind %s", name, events, test.want)
 		}
 	}
 }
