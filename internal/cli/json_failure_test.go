@@ -35,7 +35,7 @@ func TestAResultIsNotFollowedByAnErrorObject(t *testing.T) {
 }
 
 func TestAFailureWithoutJSONPrintsNothing(t *testing.T) {
-	for _, args := range [][]string{{"drain"}, {"drain", "--json=false"}, {"drain", "--", "--json"}} {
+	for _, args := range [][]string{{"drain"}, {"drain", "--json=false"}, {"weight", "--", "--json"}} {
 		if status, stdout, _ := haldir(args...); status != exitUsage || stdout != "" {
 			t.Errorf("%s: status %d, printed %q", args, status, stdout)
 		}

@@ -68,7 +68,9 @@ func TestCommandsForAMachine(t *testing.T) {
 	named.status.Services = []api.ServiceStatus{{Name: "web", Real: []api.RealStatus{{Name: "rs1"}}}}
 	for _, c := range []machineCase{
 		{"drain rs1", named, exitDone, "drain[rs1] false", "2 connections cut"},
-		{"drain rs2", named, exitUsage, "", `"rs2" is not the name or address`},
+		{"drain rs2", named, exitUsage, "", `no real server or service is called "rs2"`},
+		{"drain web rs1 more", named, exitUsage, "", `unexpected argument "more"`},
+		{"drain web", named, exitUsage, "", `missing argument REAL: "web" is a service`},
 		{"disable web rs1", named, exitDone, "disable in web", "web 192.0.2.11"},
 		{"drain 192.0.2.11 ::2", drained, exitDone, "drain[192.0.2.11 ::2] false", "2 connections cut"},
 		{"drain 192.0.2.11 --json", drained, exitDone, "drain[192.0.2.11] false", `"servers"`},

@@ -82,7 +82,11 @@ func (c *overrideCommand) withServers(cmd *cobra.Command, run func(context.Conte
 }
 
 func (c *overrideCommand) parseServers(cmd *cobra.Command, args []string) error {
-	if !c.namesService(cmd.Context(), args) {
+	namesService, err := c.namesService(cmd.Context(), args)
+	if err != nil {
+		return err
+	}
+	if !namesService {
 		c.wholeMachine = true
 		c.order.Addresses = args
 		return nil
@@ -90,8 +94,7 @@ func (c *overrideCommand) parseServers(cmd *cobra.Command, args []string) error 
 	const forms = "(usage: haldir %[2]s SERVICE REAL, or haldir %[2]s ADDRESS... for all services)"
 	switch {
 	case len(args) == 1:
-		const missing = "missing argument REAL: %q is not the name or address of a real server "
-		return usagef(missing+forms, args[0], cmd.Name())
+		return usagef("missing argument REAL: %q is a service "+forms, args[0], cmd.Name())
 	case len(args) > 2:
 		return usagef("unexpected argument %q "+forms, args[2], cmd.Name())
 	case c.order.Force:
@@ -102,17 +105,23 @@ func (c *overrideCommand) parseServers(cmd *cobra.Command, args []string) error 
 	return nil
 }
 
-// namesService reports whether the first argument is meant as a service. A service may be named like an address.
-func (c *overrideCommand) namesService(ctx context.Context, args []string) bool {
+// namesService reports whether the first argument is meant as a service. A service may be named like an address. It's
+// an error if that argument is neither an address nor a name that the daemon knows.
+func (c *overrideCommand) namesService(ctx context.Context, args []string) (bool, error) {
 	first := args[0]
 	if len(args) == 2 && !isAddress(first) && isAddress(args[1]) { // the usual form needs no status, which can be large
-		return true
+		return true, nil
 	}
-	status, _ := c.client().Status(ctx) // the order reports a daemon that does not answer
-	if slices.Contains(serviceNames(status, nil), first) {
-		return true
+	status, err := c.client().Status(ctx)
+	switch {
+	case slices.Contains(serviceNames(status, nil), first):
+		return true, nil
+	case isAddress(first) || len(realsCalled(status, first)) > 0: // the order reports a daemon that does not answer
+		return false, nil
+	case err != nil:
+		return false, requestError(err)
 	}
-	return !isAddress(first) && len(realsCalled(status, first)) == 0
+	return false, usagef("no real server or service is called %q; haldir status lists them", first)
 }
 
 // isAddress reports whether an argument is an address, with or without a port.
