@@ -352,7 +352,8 @@ func Trackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warni
 
 // NewTrackers previews a reload to cfg by trying the trackers that the running daemon, whose status is given, doesn't
 // have yet. It returns a line for each one that fails, and for each block whose VIPs this node might lose as a result.
-func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status) []string {
+// If pair is set, every node gets those trackers, so it says what happens if they fail everywhere.
+func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status, pair bool) []string {
 	known := make(map[string]bool)
 	master := make(map[string]bool)
 	for _, r := range status.Routers {
@@ -384,6 +385,12 @@ func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status) []s
 		}
 		lines = append(lines, describeFailure(f.tracker, f.result, servers))
 		switch {
+		case pair && f.effect.NotLeader: // another node may well be the leader
+			moves[f.router] = "no node will be the leader and hold the VIP"
+		case pair && f.effect.Fails():
+			moves[f.router] = "no node will hold the VIP until the change is rolled back"
+		case pair && f.effect.MakesLastResort() && moves[f.router] == "":
+			moves[f.router] = "the master keeps the VIP, but haldir rolls the change back if that counts as an outage"
 		case f.effect.Fails():
 			moves[f.router] = "it will give up the VIP, and no node will hold it while all of them have this problem"
 		case f.effect.MakesLastResort() && moves[f.router] == "":
@@ -391,7 +398,9 @@ func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status) []s
 		}
 	}
 	for _, block := range slices.Sorted(maps.Keys(moves)) {
-		if master[block] {
+		if pair {
+			lines = append(lines, fmt.Sprintf("if a tracker of %s fails on the other nodes too, %s", block, moves[block]))
+		} else if master[block] {
 			lines = append(lines, fmt.Sprintf("this node is master of %s: %s", block, moves[block]))
 		}
 	}
