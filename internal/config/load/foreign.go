@@ -271,6 +271,12 @@ func (t *table) unknownKey(n *syntax.Node) problem {
 	if near := spelling.Nearest(n.Key, known); near != "" {
 		return problem{message: "unknown setting", suggestion: near}
 	}
+	if types := checkTypesWith(n.Key); types != "" && tableName == "check" {
+		return problem{message: "unknown setting for this type of check: it belongs to " + types, legal: commaList(known)}
+	}
+	if inTracker := tableName == "track"; inTracker && checkHeaderOf(n.Key) != "" && t.has("check") {
+		return problem{message: "unknown setting here: it belongs inside check", legal: commaList(known)}
+	}
 	if home := headerOf(n.Key); home != "" {
 		return problem{message: "unknown setting here: it belongs in " + home, legal: commaList(known)}
 	}
