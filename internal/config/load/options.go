@@ -40,6 +40,8 @@ type Options struct {
 	// Runnable returns an error if the user does not exist or cannot run the program on this host.
 	// Nil skips this check.
 	Runnable func(program, user string) error
+	// NameLine returns how a message refers to another line of a text that the user can't see. Nil means "line 7".
+	NameLine func(line int) string
 	// Hostname returns this host's name. Nil means os.Hostname.
 	Hostname func() (string, error)
 	// RequireDirector makes it an error if this host cannot be one of the nodes. That is the case if no priority lists

@@ -14,8 +14,9 @@ import (
 
 // source is the text of one file and its rank in the order of reading.
 type source struct {
-	name string
-	rank int
+	name     string
+	rank     int
+	nameLine func(line int) string // see Options.NameLine
 	syntax.Source
 	mode fs.FileMode // zero if the text is not from a file
 	// readErr is the error from reading the file, if any.
@@ -57,6 +58,9 @@ func (p place) offset() int {
 // relativeTo formats p for a message about q: "line 7", or "file:7" if the files differ.
 func (p place) relativeTo(q place) string {
 	line := p.src.Line(p.offset())
+	if p.src.nameLine != nil {
+		return p.src.nameLine(line)
+	}
 	if p.src == q.src {
 		return "line " + strconv.Itoa(line)
 	}
