@@ -27,8 +27,9 @@ func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
 func printHelp(cmd *cobra.Command, _ []string) {
 	w := cmd.OutOrStdout()
 	width := cmp.Or(terminalWidth(w), helpWidth)
-	about := render.Paragraphs(cmp.Or(cmd.Long, cmd.Short), min(width, helpWidth))
-	opening, details, _ := strings.Cut(render.FitWords(about, width), "\n\n")
+	commands := commandPaths(cmd.Root())
+	about := render.Paragraphs(cmp.Or(cmd.Long, cmd.Short), min(width, helpWidth), commands)
+	opening, details, _ := strings.Cut(render.FitWords(about, width, commands), "\n\n")
 
 	sections := []string{opening}
 	if cmd.HasExample() {
@@ -37,8 +38,17 @@ func printHelp(cmd *cobra.Command, _ []string) {
 	if details != "" {
 		sections = append(sections, details)
 	}
-	sections = append(sections, render.FitWords(usageWithoutExamples(cmd), width))
+	sections = append(sections, render.FitWords(usageWithoutExamples(cmd), width, commands))
 	_, _ = io.WriteString(w, strings.Join(sections, "\n\n"))
+}
+
+// commandPaths returns how to call each command below cmd, as in "haldir maintenance off".
+func commandPaths(cmd *cobra.Command) (paths []string) {
+	for _, sub := range cmd.Commands() {
+		paths = append(paths, sub.CommandPath())
+		paths = append(paths, commandPaths(sub)...)
+	}
+	return paths
 }
 
 // usageWithoutExamples returns cobra's list of usage lines, subcommands and flags.

@@ -81,3 +81,19 @@ func TestPackagesAndImageHaveTheDescriptionOfTheHelp(t *testing.T) {
 		}
 	}
 }
+
+func TestHelpBreaksNoCommand(t *testing.T) {
+	root := &cobra.Command{Use: "tool"}
+	group := &cobra.Command{Use: "maintenance"}
+	root.AddCommand(group)
+	group.AddCommand(&cobra.Command{Use: "off"})
+	for words := range helpWidth {
+		root.Long = "Run" + strings.Repeat(" a", words) + " tool\nmaintenance off --force now."
+		var got strings.Builder
+		root.SetOut(&got)
+		printHelp(root, nil)
+		if !strings.Contains(got.String(), "tool maintenance off --force") {
+			t.Fatalf("the command is broken:\n%s", &got)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package render
 
 import (
 	"io"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -35,8 +36,10 @@ func Raw(w io.Writer) io.Writer {
 // wraps within that column.
 func Fit(text string, width int) string { return fit(text, width, wrap) }
 
-// FitWords is like Fit, but fills each line with as many words as fit. It's for text without commands to paste.
-func FitWords(text string, width int) string { return fit(text, width, wrapWords) }
+// FitWords is like Fit, but fills each line with as many words as fit. It never breaks one of the given commands.
+func FitWords(text string, width int, commands []string) string {
+	return fit(glued(text, commands), width, wrapWords)
+}
 
 // wrapper breaks one line, and indents the continuations.
 type wrapper func(line string, width, indent int) string
@@ -61,6 +64,15 @@ func remedyLine(remedy string, indent, width int) string {
 
 // glue stands for a space at which a line must not break. It's a private use character, and Fit replaces it.
 const glue = "\ue000"
+
+// glued keeps each of the commands together wherever it occurs in a text.
+func glued(text string, commands []string) string {
+	longestFirst := func(a, b string) int { return len(b) - len(a) }
+	for _, command := range slices.SortedFunc(slices.Values(commands), longestFirst) {
+		text = strings.ReplaceAll(text, command, strings.ReplaceAll(command, " ", glue))
+	}
+	return text
+}
 
 func unglued(text string) string { return strings.ReplaceAll(text, glue, " ") }
 
@@ -100,8 +112,9 @@ func fitLine(line string, width int, wrap wrapper) string {
 	return before + "\n" + moved
 }
 
-// Paragraphs rewraps the paragraphs of a text to a width. Indented lines stay as they are.
-func Paragraphs(text string, width int) string {
+// Paragraphs rewraps the paragraphs of a text to a width. Indented lines stay as they are, and so does each of the given
+// commands.
+func Paragraphs(text string, width int, commands []string) string {
 	var lines []string
 	isRunningText := func(line string) bool { return line != "" && indentOf(line) == 0 }
 	for line := range strings.SplitSeq(text, "\n") {
@@ -115,7 +128,7 @@ func Paragraphs(text string, width int) string {
 	}
 	for i, line := range lines {
 		if isRunningText(line) {
-			lines[i] = wrapWords(line, width, 0)
+			lines[i] = unglued(wrapWords(glued(line, commands), width, 0))
 		}
 	}
 	return strings.Join(lines, "\n")
@@ -210,28 +223,48 @@ func wordsOf(text string) (words []string) {
 }
 
 // clauses splits a line between columns, before a parenthesis, and after a word that ends with punctuation. A shell
-// command has no such place, except in quotes or a comment, which stay together, and after a semicolon, where a line
-// break does no harm. Each clause includes the spaces before it.
+// command has no such place, except in quotes, braces or a comment, which stay together, and after a semicolon, where a
+// line break does no harm. Each clause includes the spaces before it.
 func clauses(line string) (all []string) {
-	begins, quoted := true, false
+	begins := true
+	var open enclosures
 	words := wordPattern().FindAllString(line, -1)
 	for i, word := range words {
 		plain := strings.TrimSpace(uncoloured(word))
-		if plain == "#" && !quoted && i > 0 {
+		if plain == "#" && !open.any() && i > 0 {
 			all[len(all)-1] += strings.Join(words[i:], "")
 			break
 		}
 		apart := strings.HasPrefix(word, "  ") || strings.HasPrefix(plain, "(")
-		if begins || (apart && !quoted) {
+		if begins || (apart && !open.any()) {
 			all = append(all, "")
 		}
 		all[len(all)-1] += word
-		if strings.Count(plain, "'")%2 == 1 {
-			quoted = !quoted && plain[0] == '\'' // in the middle of a word, it's an apostrophe
-		}
-		begins = !quoted && strings.TrimRight(plain, ",;:.") != plain
+		open.pass(plain)
+		isArgument := plain == "." || strings.HasSuffix(plain, "::") // a directory, or an IPv6 address
+		begins = !open.any() && !isArgument && strings.TrimRight(plain, ",;:.") != plain
 	}
 	return all
+}
+
+// enclosures tracks which quotes and braces are open.
+type enclosures struct {
+	single, double bool
+	braces         int
+}
+
+func (e *enclosures) any() bool { return e.single || e.double || e.braces > 0 }
+
+// pass moves past a word.
+func (e *enclosures) pass(word string) {
+	if strings.Count(word, "'")%2 == 1 {
+		opens := word[0] == '\'' || strings.Contains(word, "='") // anywhere else, it's an apostrophe
+		e.single = !e.single && opens
+	}
+	if strings.Count(word, `"`)%2 == 1 {
+		e.double = !e.double
+	}
+	e.braces = max(0, e.braces+strings.Count(word, "{")-strings.Count(word, "}"))
 }
 
 func uncoloured(text string) string {

@@ -32,6 +32,9 @@ func TestFitBreaksNoCommandAndLosesNoWord(t *testing.T) {
 		"ufw allow in on eth0 to 224.0.0.18 from 192.0.2.0/24 && ufw allow in on eth0 to any port 9513 proto udp",
 		"ip link set eth0 arp on # and the same in the system's network configuration, so that it lasts",
 		"a-program that is not known here",
+		"nft add rule inet filter input ip daddr . tcp dport { 192.0.2.100 . 80, 192.0.2.100 . 443 } accept",
+		`haldir maintenance on --reason "new disk, new kernel" --for 2h`,
+		"ip address del 2001:db8:: dev eth0",
 		"echo 'options ip_vs conn_tab_bits=20' > /etc/modprobe.d/ip_vs.conf",
 		"ip address del 192.0.2.100/24 dev eth0",
 	}

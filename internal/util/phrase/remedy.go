@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// remedyOpening is a format: problems travel as plain text in errors, events, JSON and messages between nodes.
+// remedyOpening is a format: problems travel as plain text in errors, events, JSON and messages between nodes. Only the
+// layout of a terminal or of the status page may depend on it, never a decision.
 const remedyOpening = " (remedy: "
 
 // Remedy returns the clause that joins a remedy to the text of its problem. An empty remedy stays empty.
