@@ -73,6 +73,23 @@ func (s PairState) Worse(other PairState) bool { return s.Compare(other) > 0 }
 // or is in maintenance.
 const PairWithdrawn PairState = "withdrawn"
 
+var titles = map[PairState]string{
+	PairOK:           "OK",
+	PairDiffers:      "Redundant with a difference",
+	PairUnknown:      "Unknown whether another node can take over",
+	PairNotRedundant: "Not redundant",
+	PairTwoMasters:   "Two masters",
+	PairCutOff:       "Cut off",
+	PairNotServed:    "Not served",
+	PairWithdrawn:    "Withdrawn",
+}
+
+// WarningTitle replaces the title of PairOK while there are other problems.
+const WarningTitle = "Warning"
+
+// Title returns the words that open a verdict with this state.
+func (s PairState) Title() string { return cmp.Or(titles[s], string(s)) }
+
 // AnycastState is the state of an [[anycast]] block.
 type AnycastState string
 

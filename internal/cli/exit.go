@@ -72,10 +72,16 @@ const errorPrefix = "haldir: "
 // errors last, because a log is read from its end.
 func prefixed(err error) error {
 	if diagnostics, ok := errors.AsType[config.Diagnostics](err); ok {
-		return fmt.Errorf(errorPrefix+"%s in the configuration:\n%w", phrase.Count(len(diagnostics), "error"), err)
+		err = fmt.Errorf("%s in the configuration:\n%w", phrase.Count(len(diagnostics), "error"), err)
 	}
-	return fmt.Errorf(errorPrefix+"%w", err)
+	return prefixedError{err}
 }
+
+// prefixedError is an error that opens with the name of the program.
+type prefixedError struct{ err error }
+
+func (e prefixedError) Error() string { return errorPrefix + e.err.Error() }
+func (e prefixedError) Unwrap() error { return e.err }
 
 // requestError ends a command whose request failed. The exit status is 2 if the request was invalid.
 func requestError(err error) error {

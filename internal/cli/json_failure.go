@@ -2,8 +2,8 @@ package cli
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
-	"strings"
 	"sync/atomic"
 
 	"github.com/spf13/pflag"
@@ -37,8 +37,11 @@ func (o *jsonOutput) printFailure(err error) {
 	if o.used.Load() {
 		return
 	}
+	if e, ok := errors.AsType[prefixedError](err); ok {
+		err = e.err
+	}
 	failure := struct {
 		Error string `json:"error"`
-	}{strings.TrimPrefix(err.Error(), errorPrefix)}
+	}{err.Error()}
 	_ = json.NewEncoder(o.to).Encode(failure) // the exit status reports the failure too
 }

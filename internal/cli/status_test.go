@@ -49,6 +49,7 @@ func TestStatusForMonitoring(t *testing.T) {
 	const ok, warning, critical, unknown = 0, 1, 2, 3 // the exit statuses of monitoring plugins
 	troubled := pair("ok", served)
 	troubled.Pair.Lines = []string{"OK: lvs1 serves."}
+	troubled.Pair.WarningLines = []string{"Warning: lvs1 serves."}
 	troubled.Problems = []string{"something"}
 	tests := []struct {
 		status api.Status

@@ -32,7 +32,7 @@ func (e *examination) admissionOf(r request) admission {
 		return admission{state: Open}
 	case traced && o.stops():
 		by, _ := o.packetTrace.Dropped()
-		return admission{state: Closed, what: o.what, evidence: by.String(), remedy: o.acceptCommand()}
+		return admission{state: Closed, what: o.what, evidence: by.String(), remedy: o.acceptCommand().String()}
 	case traced && o.entrance.standsIn() && o.dropped():
 		return doubt("a test packet was dropped, but " + o.entrance.whyStandIn())
 	case traced && o.entrance.standsIn():

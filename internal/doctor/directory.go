@@ -97,6 +97,12 @@ func (d *Directory) Learn(mac net.HardwareAddr, m Machine) {
 	d.machines[mac.String()] = slicesx.Include(d.machines[mac.String()], m)
 }
 
+// IsDirector reports whether the first thing that Name says about mac is that it's another node.
+func (d *Directory) IsDirector(mac net.HardwareAddr) bool {
+	machines := d.machines[mac.String()]
+	return len(machines) > 0 && machines[0].Role == Director
+}
+
 // Name returns a comma-separated list of what's known about mac, such as "real server 192.0.2.11" or "virtual router
 // 51". It returns "" if the address is unknown.
 func (d *Directory) Name(mac net.HardwareAddr) string {

@@ -168,7 +168,7 @@ func TestRemedyNamesTheClientsInterfaceAndNotItsStandIn(t *testing.T) {
 	w := outerBackup.host(t, "dr")
 	w.loadRules(firewalls.UFW.Rules, firewalls.UFW.Loader[0], firewalls.UFW.Loader[1:]...) // port 80 is closed
 	blocked := ForecastListeners(w.clientPortInput()).Blocked
-	if len(blocked) != 1 || !strings.HasPrefix(blocked[0].Remedy, "ufw allow in on outer ") {
+	if len(blocked) != 1 || !strings.HasPrefix(blocked[0].Remedy.String(), "ufw allow in on outer ") {
 		t.Errorf("got %+v, want a rule for the interface outer", blocked)
 	}
 }

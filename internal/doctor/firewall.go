@@ -152,7 +152,7 @@ func (e *examination) drops() {
 			d.evidence = "net.ipv4.vs.conntrack = 0, and " + d.evidence +
 				" drops packets of connections that connection tracking does not know"
 			if o.nat {
-				d.remedy = all.remedy(o)
+				d.remedy = all.remedy(o).String()
 			}
 		}
 		if dropped && o.id == "firewall-sync" && o.anySource {
@@ -173,7 +173,7 @@ func (e *examination) drops() {
 			d.title += " and others"
 		}
 		command := d.blocker.Command(d.path, d.accept...)
-		remedy := strings.Replace(d.remedy, "%s", command, 1)
+		remedy := strings.Replace(d.remedy, "%s", command.String(), 1)
 		e.found(d.id, d.title, d.evidence, remedy)
 	}
 }
@@ -190,8 +190,8 @@ func (e *examination) reportTakeoverStalls() {
 	by, _ := dropped[0].packetTrace.Dropped()
 	evidence := by.String() + " drops packets of connections that connection tracking does not know, " +
 		"and the connection sync copies only those of IPVS"
-	commands := slicesx.Map(dropped, func(o outcome) string { return o.packetTrace.Blocker.AcceptReplies(o.replies) })
-	remedy := dropped[0].packetTrace.Blocker.RiskOfReplies() + firewall.Join(commands...)
+	accept := func(o outcome) firewall.Fix { return o.packetTrace.Blocker.AcceptReplies(o.replies) }
+	remedy := dropped[0].packetTrace.Blocker.RiskOfReplies() + firewall.Join(slicesx.Map(dropped, accept)...).String()
 	e.found("firewall-takeover", "the firewall drops "+dropped[0].what, evidence, remedy)
 }
 

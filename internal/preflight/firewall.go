@@ -107,7 +107,7 @@ func stoppedListeners(
 			File: next.Files[0],
 			Path: fmt.Sprintf("service %q", b.Service),
 			Message: fmt.Sprintf("this change would stop the service, because then %s%s",
-				b.What, phrase.Remedy(b.Remedy)),
+				b.What, phrase.Remedy(b.Remedy.String())),
 		})
 	}
 	isAffected := func(u doctor.Untested) bool { return affected(listener{u.Protocol, u.Listen}) }

@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/forwarding"
+	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 )
 
@@ -39,7 +40,8 @@ func TestReloadMustNotStopAWorkingService(t *testing.T) {
 			s := tested.Services[0]
 			f.Partial = slices.Contains(c.partial, s.Forward)
 			if slices.Contains(c.blocked, s.Forward) {
-				obstacle := doctor.Obstacle{What: "it drops", Remedy: "open it", OnlyUntracked: s.Forward == forwarding.NAT}
+				fix := firewall.Fix{Commands: []string{"open it"}}
+				obstacle := doctor.Obstacle{What: "it drops", Remedy: fix, OnlyUntracked: s.Forward == forwarding.NAT}
 				f.Blocked = []doctor.Blocked{{Service: s.Name, Protocol: s.Protocol, Listen: s.Listen[0], Obstacle: obstacle}}
 			}
 			if slices.Contains(c.untested, s.Forward) {

@@ -41,7 +41,10 @@ func troubledStatus(now time.Time) api.Status {
 		At:       now,
 		Release:  "1.0",
 		Services: []api.ServiceStatus{service},
-		Pair:     api.PairStatus{State: "ok", Served: true, Text: "OK: lvs1 serves.", Lines: []string{"OK: lvs1 serves."}},
+		Pair: api.PairStatus{
+			State: "ok", Served: true, Text: "OK: lvs1 serves.",
+			Lines: []string{"OK: lvs1 serves."}, WarningLines: []string{"Warning: lvs1 serves."},
+		},
 		Problems: []string{"a server is down (remedy: start it)"},
 		Anycast: []api.AnycastStatus{{
 			Name:      "routed",

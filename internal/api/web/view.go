@@ -18,6 +18,7 @@ import (
 // the API, and can change along with the script.
 type view struct {
 	Status  api.Status   `json:"status"`
+	Title   string       `json:"title"`   // of the verdict's state
 	Routers [][]row      `json:"routers"` // the nodes of each of Status.Routers
 	Anycast []row        `json:"anycast"` // one for each of Status.Anycast
 	Failure *api.Failure `json:"failure,omitempty"`
@@ -72,6 +73,7 @@ const (
 // readView builds the view for a page whose newest event has the ID after.
 func readView(ctx context.Context, node Node, s api.Status, after uint64) (view, error) {
 	v := view{Status: s, Anycast: slicesx.Map(condition.OfAnycast(s), rowOf), Failure: condition.PastFailure(s)}
+	v.Title = s.Pair.State.Title()
 	v.Problems = problemsOf(s)
 	for _, nodes := range condition.OfRouters(s) {
 		v.Routers = append(v.Routers, slicesx.Map(nodes, func(n condition.Node) row {

@@ -84,10 +84,11 @@ func verdictText(s api.Status, p Paint) string {
 	hasProblems := len(s.Problems) > 0 || len(s.Unknown) > 0
 	state := s.Pair.State
 	warns := s.Pair.Well() && hasProblems
-	for i, line := range s.Pair.Lines {
-		if warns { // "OK" would contradict the exit status
-			line = "Warning" + strings.TrimPrefix(line, "OK")
-		}
+	lines := s.Pair.Lines
+	if warns && s.Pair.WarningLines != nil { // "OK" would contradict the exit status
+		lines = s.Pair.WarningLines
+	}
+	for i, line := range lines {
 		if warns && i == 0 {
 			line += " But " + whyWarning(s) + "."
 		}

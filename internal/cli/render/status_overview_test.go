@@ -14,6 +14,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
+func wellPair(finding string) api.PairStatus {
+	return api.PairStatus{
+		State: api.PairOK, Served: true, Lines: []string{"OK: " + finding}, WarningLines: []string{"Warning: " + finding},
+	}
+}
+
 // healthyPair returns the status of the master of a healthy pair.
 func healthyPair(servers int) api.Status {
 	hours := api.MillisecondsOf(3 * time.Hour)
@@ -21,7 +27,7 @@ func healthyPair(servers int) api.Status {
 		Node:    "lvs1",
 		Release: "1.2.3",
 		At:      time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC),
-		Pair:    api.PairStatus{State: "ok", Served: true, Lines: []string{"OK: lvs1 serves, lvs2 can take over."}},
+		Pair:    wellPair("lvs1 serves, lvs2 can take over."),
 		Routers: []api.RouterStatus{{
 			Name:      "edge",
 			State:     "master",
@@ -77,7 +83,7 @@ func TestOverviewLayouts(t *testing.T) {
 			s.Problems = []string{`service "web" at 192.0.2.100:80: real server 192.0.2.12:80 is down: connection refused`}
 		},
 		"failover": func(s *api.Status) {
-			s.Pair.Lines = []string{"OK: lvs2 serves, lvs1 can take over."}
+			s.Pair = wellPair("lvs2 serves, lvs1 can take over.")
 			r := &s.Routers[0]
 			r.State = "backup"
 			r.Nodes[0].State = "backup"
@@ -105,8 +111,7 @@ func TestOverviewLayouts(t *testing.T) {
 				markDown(s, i)
 				r := &s.Services[0].Real[i]
 				r.Reason = string(healthcheck.ReasonVIP)
-				r.Detail = r.Address.Addr().String() +
-					" does not accept packets for 192.0.2.100 (remedy: run haldir realserver apply there)"
+				r.Detail = "the server does not accept packets for 192.0.2.100 (remedy: run haldir realserver apply there)"
 				r.Problem = s.Services[0].DownProblem(*r)
 				s.Problems = append(s.Problems, r.Problem)
 			}

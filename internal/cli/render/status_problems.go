@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/util/safetext"
@@ -76,8 +75,7 @@ func downServers(s api.Status) map[string]downServer {
 	down := make(map[string]downServer)
 	for _, service := range s.Services {
 		for _, r := range slicesx.Filter(service.Real, api.RealStatus.UnexpectedlyDown) {
-			reason := strings.ReplaceAll(r.WhyDown(), " "+r.Address.Addr().String()+" ", " the server ")
-			cause := downCause{service: service.Title(), reason: reason}
+			cause := downCause{service: service.Title(), reason: r.WhyDown()}
 			down[r.Problem] = downServer{address: r.Label(), cause: cause}
 		}
 	}

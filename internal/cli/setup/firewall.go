@@ -14,7 +14,7 @@ func (p *Plan) firewallCommands(cfg *config.Config, closing func(firewall.Path) 
 		path := firewall.Path{Interface: ifname, IPv6: ipv6}
 		for _, b := range closing(path) {
 			for _, m := range matches {
-				all = slicesx.Include(all, b.Command(path, m))
+				all = slicesx.Include(all, b.Command(path, m).String())
 			}
 		}
 	}
@@ -46,7 +46,7 @@ func (p *Plan) firewallCommands(cfg *config.Config, closing func(firewall.Path) 
 	for _, b := range closing(firewall.Path{Interface: p.Gateway.Interface, IPv6: ipv6, Forward: true}) {
 		for _, port := range p.realPorts() {
 			replies := firewall.Replies{In: p.Gateway.Interface, Out: p.VIP.Interface, From: p.Gateway.Network, Port: port}
-			all = slicesx.Include(all, b.AcceptReplies(replies))
+			all = slicesx.Include(all, b.AcceptReplies(replies).String())
 		}
 	}
 	return all

@@ -40,7 +40,9 @@ func JudgeOffers(offers []Offer) Verdict {
 		Remedy: offers[0].Remedy,
 	}
 	v.Served = v.State == api.PairOK
-	if !v.Served {
+	if v.Served {
+		v.WarningLines = slicesx.Map(offers, func(o Offer) string { return o.wellLine(api.WarningTitle) })
+	} else {
 		v.Cause = Cause{Name: offers[0].Cause, Node: offers[0].Node}
 	}
 	// A node that offers nothing must not be listed in By, or monitoring would count it as serving.
@@ -69,7 +71,7 @@ func (o Offer) Line() string {
 	addresses := phrase.Few(o.Addresses)
 	switch {
 	case o.Well():
-		return fmt.Sprintf("OK: %s offers %s to the routers.", o.Node, addresses)
+		return o.wellLine(api.PairOK.Title())
 	case o.Offered:
 		return fmt.Sprintf("Not served: %s offers %s to the routers, but %s.", o.Node, addresses, o.Why)
 	case o.Lingers > 0:
@@ -77,4 +79,8 @@ func (o Offer) Line() string {
 			o.Node, addresses, o.Why, phrase.Duration(o.Lingers, phrase.InWords))
 	}
 	return fmt.Sprintf("Withdrawn: %s does not offer %s, because %s.", o.Node, addresses, o.Why)
+}
+
+func (o Offer) wellLine(title string) string {
+	return fmt.Sprintf("%s: %s offers %s to the routers.", title, o.Node, phrase.Few(o.Addresses))
 }

@@ -48,5 +48,5 @@ func (c Change) Before() string {
 	if c.Previous.State == "" {
 		return ""
 	}
-	return fmt.Sprintf("%s for %s", linePrefixes[c.Previous.State], phrase.Duration(c.Lasted(), phrase.InWords))
+	return fmt.Sprintf("%s for %s", c.Previous.State.Title(), phrase.Duration(c.Lasted(), phrase.InWords))
 }

@@ -8,7 +8,7 @@ import (
 // withConntrack returns a verdict's line and remedy, adjusted if any node's conntrack table is full. The packets that a
 // full table drops can cause any state, so the line mentions the table, and the remedy is to enlarge it. The original
 // remedy is only kept for an outage, as a second step.
-func (f facts) withConntrack(state api.PairState, line, remedy string) (string, string) {
+func (f facts) withConntrack(state api.PairState, line string, remedy advice) (string, advice) {
 	nodes := phrase.Few(f.fullConntrack())
 	if nodes == "" {
 		return line, remedy
@@ -16,9 +16,10 @@ func (f facts) withConntrack(state api.PairState, line, remedy string) (string, 
 	line += " The conntrack table is full on " + nodes + ", so new connections and adverts are dropped."
 	raise := "raise nf_conntrack_max on " + nodes + "; haldir status there prints the command"
 	if state == api.PairNotServed { // an outage may have a cause of its own
-		raise += phrase.IfSet("; if that is not enough: %s", remedy)
+		remedy.text = raise + phrase.IfSet("; if that is not enough: %s", remedy.text)
+		return line, remedy
 	}
-	return line, raise
+	return line, advice{text: raise}
 }
 
 // conntrackOr blames the first node whose conntrack table is full, to match the remedy from withConntrack. It returns

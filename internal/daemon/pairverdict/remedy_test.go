@@ -360,3 +360,26 @@ func TestNoRemedyLeadsBackToItself(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceToRollBackLeavesACommandReadyToPaste(t *testing.T) {
+	for pasteable, want := range map[bool]string{true: "ufw allow 80 # if the last reload", false: "if the last reload"} {
+		f := healthyFacts()
+		f.AfterReload = true
+		master := &f.Routers[0].Members[0]
+		master.Outage, master.Remedy, master.Pasteable = "the firewall drops packets", "ufw allow 80", pasteable
+		if got := Judge(f).Remedy; !strings.HasPrefix(got, want) || !strings.Contains(got, "haldir rollback") {
+			t.Errorf("the remedy is %q, want it to start with %q", got, want)
+		}
+	}
+}
+
+func TestOnlyAGoodVerdictHasWarningLines(t *testing.T) {
+	f := healthyFacts()
+	if got := Judge(f).WarningLines; len(got) != 1 || got[0] != "Warning: lvs1 serves, lvs2 can take over." {
+		t.Errorf("healthy: %q", got)
+	}
+	f.Nodes[1].Maintenance = true
+	if got := Judge(f).WarningLines; got != nil {
+		t.Errorf("during a maintenance: %q", got)
+	}
+}

@@ -38,6 +38,8 @@ func (v *View) addAnycast(s *api.Status) {
 			Served:    judged.Served,
 			By:        append([]string{}, judged.By...), // never null in JSON
 			Nodes:     []string{s.Node},
+
+			WarningLines: judged.WarningLines,
 		}
 	}
 	for _, o := range offers {

@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
@@ -116,8 +115,10 @@ func (p *predictor) findDirector() bool {
 
 // directorLabel returns the director's name for Hop.From and Hop.To. It always starts with "director".
 func (p *predictor) directorLabel() string {
-	name := strings.TrimPrefix(p.journey.Director, "director ")
-	return "director " + name
+	if !p.journey.Here && p.Directory.IsDirector(p.mac) {
+		return p.journey.Director
+	}
+	return "director " + p.journey.Director
 }
 
 // addArrival adds the first hop, which leads to the director from the client or from the last router on the way.

@@ -50,19 +50,21 @@ func FromPort(protocol string, port uint16) Match {
 	}
 }
 
-// Join joins command lines into one. It omits repeated lines, and moves all comments to the end.
-func Join(lines ...string) string {
-	var commands, comments []string
-	for _, line := range lines {
-		parts := strings.Split(line, " # ") // the command, and then its comments
-		commands = slicesx.Include(commands, parts[0])
-		comments = slicesx.Include(comments, parts[1:]...)
+// Fix is a shell command line that lets packets pass, with comments for the operator.
+type Fix struct{ Commands, Comments []string }
+
+// String returns the line, ready to paste.
+func (f Fix) String() string {
+	return strings.Join(append([]string{strings.Join(f.Commands, " && ")}, f.Comments...), " # ")
+}
+
+// Join combines fixes into one, without repeating a command or a comment.
+func Join(fixes ...Fix) (all Fix) {
+	for _, f := range fixes {
+		all.Commands = slicesx.Include(all.Commands, f.Commands...)
+		all.Comments = slicesx.Include(all.Comments, f.Comments...)
 	}
-	command := strings.Join(commands, " && ")
-	for _, comment := range comments {
-		command += " # " + comment
-	}
-	return command
+	return all
 }
 
 // Adverts matches VRRP adverts.
@@ -75,10 +77,10 @@ var Adverts = Match{
 
 // Command returns a command line that makes the chain accept packets on a path. If the program has no such command, the
 // text describes the rule.
-func (b Blocker) Command(p Path, accept ...Match) string {
+func (b Blocker) Command(p Path, accept ...Match) Fix {
 	for _, m := range accept {
 		if !b.hasCommand(m) {
-			return fmt.Sprintf("accept %s in the configuration of %s", m.NFT, b.Program)
+			return Fix{Commands: []string{fmt.Sprintf("accept %s in the configuration of %s", m.NFT, b.Program)}}
 		}
 	}
 	blockers := map[Path][]Blocker{p: {b}}
@@ -138,7 +140,7 @@ func (b Blocker) acceptCommand(p Path, m Match) string {
 
 // commandLine joins the commands for all blockers. If one blocker on a path drops everything that no rule accepts,
 // commandLine leaves out the blockers on that path that drop only some packets.
-func commandLine(blockers map[Path][]Blocker, accept ...Match) string {
+func commandLine(blockers map[Path][]Blocker, accept ...Match) Fix {
 	var all []string
 	programs := make(map[string]bool)
 	byText := func(p, q Path) int { return cmp.Compare(fmt.Sprint(p), fmt.Sprint(q)) }
@@ -156,14 +158,14 @@ func commandLine(blockers map[Path][]Blocker, accept ...Match) string {
 		}
 	}
 
-	comment := ""
+	var comments []string
 	if programs["ufw"] && slices.Contains(accept, Adverts) {
-		comment = " # ufw older than 0.36.2 needs from OTHER-NODE-IP instead of proto vrrp"
+		comments = append(comments, "ufw older than 0.36.2 needs from OTHER-NODE-IP instead of proto vrrp")
 	}
 	delete(programs, "firewalld")
 	delete(programs, "ufw")
 	if len(programs) > 0 { // the other programs do not save their rules
-		comment += " # also save these rules in your firewall config, or a reboot will lose them"
+		comments = append(comments, "also save these rules in your firewall config, or a reboot will lose them")
 	}
-	return strings.Join(all, " && ") + comment
+	return Fix{Commands: all, Comments: comments}
 }

@@ -36,7 +36,7 @@ func HowToOpen(ctx context.Context, paths ...Path) (string, error) {
 			found[p] = all
 		}
 	}
-	return commandLine(found, append([]Match{Adverts}, Messages()...)...), nil
+	return commandLine(found, append([]Match{Adverts}, Messages()...)...).String(), nil
 }
 
 // Closing returns the chains that drop everything on a path unless a rule accepts it. It leaves out those that only

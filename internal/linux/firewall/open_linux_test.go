@@ -202,7 +202,7 @@ func TestCommandAcceptsAllPacketsThatAChainDrops(t *testing.T) {
 		},
 	}
 	for _, tt := range tests {
-		if got := tt.blocker.Command(path, ports...); got != tt.want {
+		if got := tt.blocker.Command(path, ports...).String(); got != tt.want {
 			t.Errorf("%q, want %q", got, tt.want)
 		}
 	}
@@ -213,7 +213,7 @@ func TestFirewalldOpensAllZones(t *testing.T) {
 		{Interface: "eth0"}: {{Program: "firewalld", Zone: " --zone=public"}},
 		{Interface: "eth1"}: {{Program: "firewalld", Zone: " --zone=internal"}},
 	}
-	got := commandLine(blockers, Adverts)
+	got := commandLine(blockers, Adverts).String()
 	if !strings.Contains(got, "--zone=public ") || !strings.Contains(got, "--zone=internal ") {
 		t.Error(got)
 	}

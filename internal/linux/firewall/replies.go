@@ -36,14 +36,15 @@ func (b Blocker) RiskOfReplies() string {
 }
 
 // AcceptReplies returns a command line that makes the chain accept TCP replies in every state.
-func (b Blocker) AcceptReplies(r Replies) string {
+func (b Blocker) AcceptReplies(r Replies) Fix {
 	family := "ipv4"
 	if r.From.Addr().Is6() {
 		family = "ipv6"
 	}
 	switch b.Program {
 	case "ufw":
-		return fmt.Sprintf("ufw route allow in on %s out on %s from %s port %d proto tcp", r.In, r.Out, r.From, r.Port)
+		line := fmt.Sprintf("ufw route allow in on %s out on %s from %s port %d proto tcp", r.In, r.Out, r.From, r.Port)
+		return Fix{Commands: []string{line}}
 	case "firewalld": // only policies apply to forwarded packets; an earlier remedy may have created this one
 		zone, known := strings.CutPrefix(b.Zone, " --zone=")
 		// In firewalld 1.3, a policy ignores an interface that's only in a zone because that's the default one.
@@ -52,13 +53,14 @@ func (b Blocker) AcceptReplies(r Replies) string {
 			zone, bind = "ANY", ""
 		}
 		const onPolicy = "firewall-cmd --permanent --policy=replies "
-		return bind + "firewall-cmd --permanent --new-policy=replies || true; " + strings.Join([]string{
+		line := bind + "firewall-cmd --permanent --new-policy=replies || true; " + strings.Join([]string{
 			onPolicy + "--add-ingress-zone=" + zone,
 			onPolicy + "--add-egress-zone=ANY",
 			fmt.Sprintf("%s--add-rich-rule='rule family=%s source address=%s source-port port=%d protocol=tcp accept'",
 				onPolicy, family, r.From, r.Port),
 			"firewall-cmd --reload",
 		}, " && ")
+		return Fix{Commands: []string{line}}
 	}
 	return b.Command(Path{Interface: r.In}, r.Match("tcp"))
 }

@@ -67,7 +67,7 @@ func TestRemedyLetsOnlyTheRepliesOfRealServersPass(t *testing.T) {
 					t.Fatalf("the reply of %s is not dropped: %v", server, before.Steps)
 				}
 				from, port := netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddrPort(server).Port()
-				command := before.Blocker.AcceptReplies(Replies{In: "eth1", Out: "eth0", From: from, Port: port})
+				command := before.Blocker.AcceptReplies(Replies{In: "eth1", Out: "eth0", From: from, Port: port}).String()
 				t.Log(command)
 				s.run(command)
 				if after := s.traceReply(server); !after.Arrived() {

@@ -12,7 +12,8 @@ func TestPolicyForRepliesBindsTheInterfaceToItsZone(t *testing.T) {
 		" --zone=public": "firewall-cmd --permanent --zone=public --add-interface=eth1; ",
 		"":               "firewall-cmd --permanent --new-policy=replies ",
 	} {
-		if got := (Blocker{Program: "firewalld", Zone: zone}).AcceptReplies(replies); !strings.HasPrefix(got, want) {
+		got := Blocker{Program: "firewalld", Zone: zone}.AcceptReplies(replies).String()
+		if !strings.HasPrefix(got, want) {
 			t.Errorf("with zone %q, got %q, want it to start with %q", zone, got, want)
 		}
 	}

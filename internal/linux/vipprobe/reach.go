@@ -49,7 +49,7 @@ func checker(o healthcheck.Options) (healthcheck.Checker, error) {
 	}
 	return func(ctx context.Context, now time.Time, t healthcheck.Target) healthcheck.Result {
 		got, err := probeServer(ctx, way, t.Address, t.Real, now)
-		return judge(got, err, t.Address.Addr(), t.Real.Addr())
+		return judge(got, err, t.Address.Addr())
 	}, nil
 }
 
@@ -79,7 +79,7 @@ type replies struct {
 var errNotApplicable = errors.New("this host cannot check the server")
 
 // judge returns the result of a check. It is a failure only if the cause is certain to be the VIP.
-func judge(got replies, err error, virtual, real netip.Addr) healthcheck.Result {
+func judge(got replies, err error, virtual netip.Addr) healthcheck.Result {
 	skipped := errors.Is(err, errNotApplicable) || errors.Is(err, context.Canceled)
 	switch {
 	case err != nil && !skipped:
@@ -97,8 +97,8 @@ func judge(got replies, err error, virtual, real netip.Addr) healthcheck.Result 
 	case got.virtual == refused && got.own == refused: // the server has the VIP, but no TCP socket on the port
 		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonAnswered}
 	case got.virtual == refused:
-		detail := fmt.Sprintf("%s refuses connections to %s, but accepts those to its own address%s",
-			real, virtual, phrase.Remedy("configure its program to listen on all addresses"))
+		detail := fmt.Sprintf("the server refuses connections to %s, but accepts those to its own address%s",
+			virtual, phrase.Remedy("configure its program to listen on all addresses"))
 		return healthcheck.Result{
 			Outcome: healthcheck.Fail,
 			Reason:  healthcheck.ReasonVIP,
@@ -107,8 +107,8 @@ func judge(got replies, err error, virtual, real netip.Addr) healthcheck.Result 
 	case got.routed || got.fromOther || got.incomplete:
 		return healthcheck.Result{Outcome: healthcheck.Moot}
 	}
-	detail := fmt.Sprintf("%s does not accept packets for %s, probably because it lacks that address%s",
-		real, virtual, phrase.Remedy("copy the current config there, and run systemctl reload-or-restart haldir-realserver"))
+	detail := fmt.Sprintf("the server does not accept packets for %s, probably because it lacks that address%s",
+		virtual, phrase.Remedy("copy the current config there, and run systemctl reload-or-restart haldir-realserver"))
 	return healthcheck.Result{
 		Outcome: healthcheck.Fail,
 		Reason:  healthcheck.ReasonVIP,

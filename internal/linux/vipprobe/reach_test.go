@@ -12,7 +12,6 @@ import (
 
 func TestOnlyMissingVirtualAddressFails(t *testing.T) {
 	virtual := netip.MustParseAddr("192.0.2.100")
-	real := netip.MustParseAddr("192.0.2.11")
 	tests := []struct {
 		name    string
 		replies replies
@@ -32,7 +31,7 @@ func TestOnlyMissingVirtualAddressFails(t *testing.T) {
 		{"this host forbids it", replies{}, errors.New("operation not permitted"), healthcheck.Inconclusive},
 	}
 	for _, c := range tests {
-		if got := judge(c.replies, c.err, virtual, real); got.Outcome != c.want {
+		if got := judge(c.replies, c.err, virtual); got.Outcome != c.want {
 			t.Errorf("%s: %+v, want outcome %d", c.name, got, c.want)
 		}
 	}
