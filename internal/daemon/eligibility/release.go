@@ -10,8 +10,9 @@ import (
 // can't rely on its messages to tell us whether it can serve.
 const OldestRelease = "0.12.0"
 
-// TooOld reports whether another node's release is older than OldestRelease. Whoever builds haldir can choose the
-// version's name, so the result is false if that name says nothing about its age, or if this node's own looks too old.
+// TooOld reports whether another node's release is older than OldestRelease. A custom build can have any version
+// string, so a release that we can't parse doesn't count as too old. Neither does any release if this node's own
+// version looks too old, because then the builds aren't using our numbering.
 func (in *Inputs) TooOld(release string) bool {
 	return predatesOldest(release) && !predatesOldest(in.Release)
 }
