@@ -18,6 +18,9 @@ const (
 	needMemory = 24 * time.Hour
 	// minSightings is how often we must have seen clients on a port before it's needed, since once may be a scan.
 	minSightings = 2
+	// firstEphemeral is the lowest port that the kernel picks by default. An RPC or FTP server that leaves the choice
+	// to the kernel has a different port on each node.
+	firstEphemeral = 32768
 )
 
 // needs finds the ports on which every node has to listen: those that have clients here, and that belong to a process
@@ -56,6 +59,7 @@ func (n *needs) addTo(all map[string]doctor.Ports, now time.Time, c *config.Conf
 		n.processes = facts.ListeningProcesses()
 	}
 	endpoints := slices.SortedFunc(maps.Keys(n.sightings), netip.AddrPort.Compare)
+	allVIPs := c.VIPs()
 	for _, v := range c.Blocks() {
 		p, compared := all[v.Name]
 		if !compared {
@@ -64,7 +68,7 @@ func (n *needs) addTo(all map[string]doctor.Ports, now time.Time, c *config.Conf
 		vips := v.VIPs()
 		for _, at := range endpoints {
 			hasClients := n.sightings[at].count >= minSightings && slices.Contains(vips, at.Addr())
-			if hasClients && n.isTrackedServer(at, doctor.TrackedPorts(c, v)) {
+			if hasClients && n.isTrackedServer(at, doctor.TrackedPorts(c, v), allVIPs) {
 				p.AddNeeded(doctor.PortName(at.Port(), "tcp"))
 			}
 		}
@@ -72,16 +76,19 @@ func (n *needs) addTo(all map[string]doctor.Ports, now time.Time, c *config.Conf
 	}
 }
 
-// isTrackedServer reports whether one process listens both on a tracked port and at the given VIP and port, and could
+// isTrackedServer reports whether one process listens both on a tracked port and at the given VIP and port, and would
 // do so on a backup too.
-func (n *needs) isTrackedServer(at netip.AddrPort, tracked []uint16) bool {
+func (n *needs) isTrackedServer(at netip.AddrPort, tracked []uint16, vips []netip.Addr) bool {
 	isTracked := func(bound netip.AddrPort) bool { return slices.Contains(tracked, bound.Port()) }
-	serves := func(bound netip.AddrPort) bool {
-		wildcard := bound.Addr().IsUnspecified() && bound.Port() == at.Port()
-		return wildcard || (bound == at && bindsAbsentAddresses(at.Addr()))
-	}
-	return slices.ContainsFunc(n.processes, func(p facts.Process) bool {
-		return slices.ContainsFunc(p.Listens, isTracked) && slices.ContainsFunc(p.Listens, serves)
+	isWildcard := func(bound netip.AddrPort) bool { return bound.Port() == at.Port() && bound.Addr().IsUnspecified() }
+	isOwn := func(bound netip.AddrPort) bool { return bound.Port() == at.Port() && !slices.Contains(vips, bound.Addr()) }
+	return at.Port() < firstEphemeral && slices.ContainsFunc(n.processes, func(p facts.Process) bool {
+		if !slices.ContainsFunc(p.Listens, isTracked) {
+			return false
+		}
+		// A server with a socket for each of the host's addresses, such as BIND, may only bind a VIP once it arrives.
+		bindsOnlyVIPs := slices.Contains(p.Listens, at) && !slices.ContainsFunc(p.Listens, isOwn)
+		return slices.ContainsFunc(p.Listens, isWildcard) || (bindsOnlyVIPs && bindsAbsentAddresses(at.Addr()))
 	})
 }
 

@@ -3,6 +3,7 @@ package clientwatch
 import (
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -60,13 +61,26 @@ func TestPortsWithClientsAreNeededForADay(t *testing.T) {
 }
 
 func TestOnlyATrackedProcessHasToListenOnEveryNode(t *testing.T) {
-	n := needs{processes: []facts.Process{process(false, 80, 5432), process(false, 6379)}}
-	for port, want := range map[uint16]bool{80: true, 5432: true, 6379: false, 25: false} {
+	n := needs{processes: []facts.Process{process(false, 80, 5432, 43905), process(false, 6379)}}
+	for port, want := range map[uint16]bool{80: true, 5432: true, 6379: false, 25: false, 43905: false} {
 		at := netip.AddrPortFrom(vip.Addr(), port)
-		if got := n.isTrackedServer(at, []uint16{80}); got != want {
+		if got := n.isTrackedServer(at, []uint16{80}, nil); got != want {
 			t.Errorf("port %d: %v, want %v", port, got, want)
 		}
 	}
+}
+
+func TestServerThatBindsEachAddressNeedNotListenOnAbsentVIPs(t *testing.T) {
+	dns, web := netip.AddrPortFrom(vip.Addr(), 53), netip.AddrPortFrom(vip.Addr(), 443)
+	n := needs{processes: []facts.Process{{Listens: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:53"), dns, web}}}}
+	testenv.NewNetns(t).Do(t, func() {
+		testenv.Must(t, os.WriteFile("/proc/sys/net/ipv4/ip_nonlocal_bind", []byte("1"), 0))
+		for at, want := range map[netip.AddrPort]bool{dns: false, web: true} {
+			if got := n.isTrackedServer(at, []uint16{53}, []netip.Addr{vip.Addr()}); got != want {
+				t.Errorf("%s: %v, want %v", at, got, want)
+			}
+		}
+	})
 }
 
 func TestPortsThatAnotherNodeNeedsAreMissingUnlessTheServerIsDown(t *testing.T) {
