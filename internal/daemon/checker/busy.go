@@ -17,6 +17,10 @@ import (
 // turnedAway lists the reasons for which a check can fail when a server has no room for another connection.
 var turnedAway = []healthcheck.Reason{healthcheck.ReasonTimeout, healthcheck.ReasonClosed, healthcheck.ReasonReset}
 
+// watchFor is how long we watch a server that seems to hang for connections that it finishes. One that limits its
+// connection rate also keeps clients waiting, but may have none open whenever we look.
+const watchFor = 500 * time.Millisecond
+
 // busyServers keeps a proxy at its connection limit from losing the VIP, which would cut the connections that it's
 // serving and then overload the other node.
 //
@@ -110,6 +114,8 @@ func examineServer(ctx context.Context, at netip.AddrPort, timedOut bool) diagno
 	case err != nil:
 		return unclear
 	case !signs.Of(listener, loads, append(facts.ListeningProcesses(), alone), signs.LongWait).Hangs():
+		return busy
+	case timedOut && queues.FinishesConnections(ctx, listener, watchFor):
 		return busy
 	case timedOut:
 		return hung

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 	"testing"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
@@ -35,5 +36,40 @@ func TestServerIsOnlyBusyWithOtherClientsAndAQueue(t *testing.T) {
 		expect("if it only has the check's connection", hung)
 		connect("127.0.0.1:80", true) // accepts the client
 		expect("with a client", busy)
+	})
+}
+
+func TestServerThatLimitsItsRateIsBusy(t *testing.T) {
+	testenv.NewNetns(t).Do(t, func() {
+		testenv.Must(t, testenv.SetUp("lo"))
+		listener, err := net.Listen("tcp4", ":80")
+		testenv.Must(t, err)
+		defer listener.Close()
+		const clients = 200
+		for range clients {
+			conn, err := net.Dial("tcp", "127.0.0.1:80")
+			testenv.Must(t, err)
+			defer conn.Close()
+			_, _ = conn.Write([]byte("?"))
+			_ = conn.(*net.TCPConn).CloseWrite()
+		}
+		at := netip.MustParseAddrPort("127.0.0.1:80")
+		if got := examineServer(t.Context(), at, true); got != hung {
+			t.Errorf("before it accepts anyone, the diagnosis is %d", got)
+		}
+		go func() {
+			for range time.Tick(watchFor / 10) {
+				conn, err := listener.Accept()
+				if err != nil {
+					return
+				}
+				_, _ = conn.Read(make([]byte, 1))
+				_, _ = conn.Write([]byte("!"))
+				_ = conn.Close()
+			}
+		}()
+		if got := examineServer(t.Context(), at, true); got != busy {
+			t.Errorf("while it works through its queue, the diagnosis is %d", got)
+		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -51,6 +52,24 @@ func (q Queues) ListenerOf(local netip.AddrPort) (l Listener, found bool) {
 		_, found = q[l]
 	}
 	return l, found
+}
+
+// FinishesConnections watches a listener for the given time, and reports whether its server has answered and closed a
+// connection meanwhile. It's false if the kernel doesn't tell.
+func (q Queues) FinishesConnections(ctx context.Context, l Listener, within time.Duration) bool {
+	closings, err := nldump.QueueClosings()
+	if err != nil {
+		return false
+	}
+	select {
+	case <-time.After(within):
+	case <-ctx.Done():
+	}
+	closed, _ := closings.End()
+	return slices.ContainsFunc(closed, func(s nldump.Socket) bool {
+		owner, found := q.ListenerOf(s.Local)
+		return found && owner == l && s.Received && s.SinceSent < within
+	})
 }
 
 // Load sums up the connections of one listener.
