@@ -81,7 +81,9 @@ func (n *needs) addTo(all map[string]doctor.Ports, now time.Time, c *config.Conf
 func (n *needs) isTrackedServer(at netip.AddrPort, tracked []uint16, vips []netip.Addr) bool {
 	isTracked := func(bound netip.AddrPort) bool { return slices.Contains(tracked, bound.Port()) }
 	isWildcard := func(bound netip.AddrPort) bool { return bound.Port() == at.Port() && bound.Addr().IsUnspecified() }
-	isOwn := func(bound netip.AddrPort) bool { return bound.Port() == at.Port() && !slices.Contains(vips, bound.Addr()) }
+	isOwn := func(bound netip.AddrPort) bool {
+		return bound.Port() == at.Port() && !slices.Contains(vips, bound.Addr())
+	}
 	return at.Port() < firstEphemeral && slices.ContainsFunc(n.processes, func(p facts.Process) bool {
 		if !slices.ContainsFunc(p.Listens, isTracked) {
 			return false

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -13,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -28,22 +30,26 @@ const queueShare = 10
 type queueWatch struct {
 	queues   map[tcpconn.Listener]queue // those that weren't empty in the last inspection
 	nextRead time.Time                  // the earliest time to list the connections again
+	// overloaded lists the ports whose servers keep clients waiting but don't hang.
+	overloaded []uint16
 }
 
 // queue is what an inspection found out about a listener's accept queue.
 type queue struct {
 	oldest tcpconn.Connection
 	length int
+	slow   bool // its head has had a long wait
 	// blocks names the blocks whose clients have been seen waiting, and hangs is true if the server has shown that it
 	// hangs. Both last for as long as the queue doesn't move, because the clients that prove them may give up.
 	blocks []string
 	hangs  bool
 }
 
-// examine returns an entry for each block and port whose clients have been waiting to be accepted since the last
-// inspection. It's Closed if the server hangs, and Doubtful if it may be at its connection limit. It ignores errors,
-// because without tcp_diag the trackers are all the evidence there is.
+// examine returns an entry for each block and port whose clients had to wait to be accepted in this inspection and the
+// last. It's Closed if the server hangs, and Doubtful if it may be at its connection limit. It ignores errors, because
+// without tcp_diag the trackers are all the evidence there is.
 func (w *queueWatch) examine(ctx context.Context, now time.Time, c *config.Config) []doctor.ClientPort {
+	w.overloaded = nil
 	if now.Before(w.nextRead) {
 		return nil
 	}
@@ -60,6 +66,16 @@ func (w *queueWatch) examine(ctx context.Context, now time.Time, c *config.Confi
 	return w.judge(c, queueReading{queues: queues, loads: loads, processes: facts.ListeningProcesses})
 }
 
+// overload returns an error with a remedy if the last call of examine found a server that can't keep up.
+func (w *queueWatch) overload() error {
+	if len(w.overloaded) == 0 {
+		return nil
+	}
+	ports := slicesx.Map(w.overloaded, func(port uint16) string { return doctor.PortName(port, "tcp") })
+	return fmt.Errorf("new clients have to wait for the server on %s%s", phrase.Few(ports),
+		phrase.Remedy("check whether it has reached a connection limit, such as HAProxy's maxconn"))
+}
+
 func hasLongWait(l *tcpconn.Load) bool { return l.Waited >= signs.LongWait }
 
 // queueReading is one reading of this host's listeners and their connections.
@@ -73,34 +89,40 @@ type queueReading struct {
 func (w *queueWatch) judge(c *config.Config, r queueReading) (all []doctor.ClientPort) {
 	before := w.queues
 	w.queues = make(map[tcpconn.Listener]queue)
-	var stuck []tcpconn.Listener
+	var waiting []tcpconn.Listener
+	stuck := make(map[tcpconn.Listener]bool)
 	for l, load := range r.loads {
 		if len(load.Waiting) == 0 {
 			continue
 		}
-		q := queue{oldest: load.Oldest, length: r.queues[l], blocks: waitingBlocks(c, l.Port, load)}
-		if old := before[l]; old.oldest == q.oldest && old.length <= q.length {
+		q := queue{oldest: load.Oldest, length: r.queues[l], slow: hasLongWait(load)}
+		q.blocks = waitingBlocks(c, l.Port, load)
+		old := before[l]
+		stuck[l] = load.Queued[old.oldest] && old.length <= q.length
+		if stuck[l] {
 			q.blocks = slicesx.Include(q.blocks, old.blocks...)
 			q.hangs = old.hangs
-			if len(q.blocks) > 0 {
-				stuck = append(stuck, l)
-			}
+		}
+		if len(q.blocks) > 0 && (stuck[l] || (old.slow && q.slow)) {
+			waiting = append(waiting, l)
 		}
 		w.queues[l] = q
 	}
-	if len(stuck) == 0 {
-		return nil
-	}
 
-	slices.SortFunc(stuck, func(a, b tcpconn.Listener) int {
+	slices.SortFunc(waiting, func(a, b tcpconn.Listener) int {
 		return cmp.Or(cmp.Compare(a.Port, b.Port), a.Addr.Compare(b.Addr))
 	})
-	processes := r.processes()
-	for _, l := range stuck {
+	processes := sync.OnceValue(r.processes)
+	for _, l := range waiting {
 		q := w.queues[l]
-		s := signs.Of(l, r.loads, processes, inspectEvery)
-		q.hangs = s.Hangs() || (q.hangs && !s.Works)
-		w.queues[l] = q
+		if stuck[l] {
+			s := signs.Of(l, r.loads, processes(), inspectEvery)
+			q.hangs = s.Hangs() || (q.hangs && !s.Works)
+			w.queues[l] = q
+		}
+		if !q.hangs {
+			w.overloaded = slicesx.Include(w.overloaded, l.Port)
+		}
 		for _, block := range q.blocks {
 			all = append(all, describeQueue(block, l.Port, q.hangs))
 		}
@@ -129,7 +151,7 @@ func waitingBlocks(c *config.Config, port uint16, load *tcpconn.Load) (names []s
 	return names
 }
 
-// describeQueue returns the entry for a port whose accept queue doesn't move.
+// describeQueue returns the entry for a port whose clients have to wait.
 func describeQueue(block string, port uint16, hangs bool) doctor.ClientPort {
 	if !hangs {
 		const doubt = "whether new clients get answers: the server on port %d keeps them waiting, " +

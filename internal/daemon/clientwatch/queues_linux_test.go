@@ -41,7 +41,9 @@ func (d *database) inspectQueues(idle time.Duration, processes ...facts.Process)
 		r.loads, err = r.queues.ReadLoads(d.Context())
 		testenv.Must(d, err)
 	})
+	d.inspector.queues.overloaded = nil
 	for _, load := range r.loads {
+		load.Waited += idle
 		if load.Accepted > 0 {
 			load.Idle += idle
 		}
@@ -120,6 +122,9 @@ func TestAcceptQueuesTellAHungServerFromABusyOne(t *testing.T) {
 			if got := d.inspectQueues(inspectEvery, test.processes...); !slices.Equal(got, test.want) {
 				t.Errorf("the stuck queues are %v, want %v", got, test.want)
 			}
+			if err := d.inspector.queues.overload(); (err != nil) != slices.Equal(test.want, unclear) {
+				t.Errorf("the overload is %v", err)
+			}
 		})
 	}
 }
@@ -136,5 +141,18 @@ func TestServerThatLeavesRequestsUnreadHangsUnlessItSendsData(t *testing.T) {
 	})
 	if got := d.inspectQueues(0); slices.Contains(got, doctor.Closed) {
 		t.Error("it still counts as hung just after it was active")
+	}
+}
+
+func TestQueueThatMovesSlowlyIsAnOverload(t *testing.T) {
+	d := newDatabase(t)
+	for range 3 {
+		d.dial("192.0.2.100:80")
+	}
+	d.inspectQueues(inspectEvery)
+	_ = d.accept(80).Close()
+	got := d.inspectQueues(inspectEvery)
+	if !slices.Equal(got, []doctor.ClientPortState{doctor.Doubtful}) || d.inspector.queues.overload() == nil {
+		t.Errorf("the queues are %v, and the overload is %v", got, d.inspector.queues.overload())
 	}
 }

@@ -14,6 +14,8 @@ import (
 
 var misconfiguredServer = problems.Kind{Log: "a server on this node is set up wrongly", Level: slog.LevelWarn}
 
+var overloadedServer = problems.Kind{Log: "a server on this node keeps new clients waiting", Level: slog.LevelWarn}
+
 // recordMistakes reports setup mistakes in the servers that trackers watch on this host as a problem in the status. It
 // also updates tracking.misdirected, which affects the priorities.
 func (d *Director) recordMistakes(all []clientwatch.Mistake) {

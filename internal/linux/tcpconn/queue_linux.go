@@ -74,7 +74,9 @@ func (q Queues) FinishesConnections(ctx context.Context, l Listener, within time
 
 // Load sums up the connections of one listener.
 type Load struct {
-	// Oldest is the connection at the head of the accept queue, and Waited is how long it has been there.
+	// Queued holds the connections in the accept queue. Oldest is the one at its head, or one that arrived in the same
+	// clock tick, and Waited is how long it has been there.
+	Queued map[Connection]bool
 	Oldest Connection
 	Waited time.Duration
 	// Waiting has an entry for each local address that has connections in the accept queue. It's true if one of their
@@ -89,14 +91,14 @@ type Load struct {
 	Unread time.Duration
 }
 
-// ReadLoads returns the Load of each listener that has connections. It keeps no socket in memory, because a proxy may
-// have millions.
+// ReadLoads returns the Load of each listener that has connections. It keeps no accepted socket in memory, because a
+// proxy may have millions.
 func (q Queues) ReadLoads(ctx context.Context) (map[Listener]*Load, error) {
 	all := make(map[Listener]*Load)
 	_, err := nldump.TCPActivity(ctx, nldump.Answerable, func(s nldump.Socket) (none struct{}, keep bool) {
 		if l, found := q.ListenerOf(s.Local); found {
 			if all[l] == nil {
-				all[l] = &Load{Waiting: make(map[netip.Addr]bool), Idle: math.MaxInt64}
+				all[l] = &Load{Queued: make(map[Connection]bool), Waiting: make(map[netip.Addr]bool), Idle: math.MaxInt64}
 			}
 			all[l].add(s)
 		}
@@ -112,10 +114,10 @@ func (l *Load) add(s nldump.Socket) {
 	if s.Inode == 0 {
 		isClient := s.State == unix.BPF_TCP_ESTABLISHED || s.Received
 		l.Waiting[s.Local.Addr()] = l.Waiting[s.Local.Addr()] || isClient
-		// The clock ticks while the kernel lists the sockets, so keep the first of those that are about as old.
-		const tolerance = 50 * time.Millisecond
-		if l.Oldest == (Connection{}) || s.SinceSent > l.Waited+tolerance {
-			l.Oldest = Connection{Local: s.Local, Remote: s.Remote}
+		c := Connection{Local: s.Local, Remote: s.Remote}
+		l.Queued[c] = true
+		if l.Oldest == (Connection{}) || s.SinceSent > l.Waited {
+			l.Oldest = c
 			l.Waited = s.SinceSent
 		}
 		return
