@@ -63,8 +63,9 @@ type Ports struct {
 	Used []string
 	// Reached lists those of Listening.Alternatives that have had a client, on any node. The daemon fills it in too.
 	Reached []string
-	// Needed lists the ports on which a tracked server has had clients and still listens, so that it has to listen
-	// there on every node. The daemon fills it in too. Missing lists those in Input.Needed that have no listener here.
+	// Needed lists the ports that every node has to serve. Inspect lists the web ports that are redirected to a tracked
+	// server, and the daemon adds those on which such a server has had clients and still listens. Missing lists those
+	// in Input.Needed that have neither a listener nor a redirect here.
 	Needed, Missing []string
 	// Incomplete is set if the firewall test was inconclusive for any port.
 	Incomplete bool
@@ -134,6 +135,7 @@ func (e *examination) portsByBlock() map[string]Ports {
 			for _, r := range e.compared(slices.Concat(tracked, others, e.redirectedRequests(v, s))) {
 				p.add(r, e.admissionOf(r).state)
 			}
+			p.Needed = slicesx.Include(p.Needed, e.neededRedirects(v, s)...)
 			all[v.Name] = p
 		}
 		if p, tracks := all[v.Name]; tracks {
@@ -166,7 +168,7 @@ func (e *examination) missingPorts(v config.VRRP) []string {
 			listening[PortName(l.At.Port(), l.Protocol)] = true
 		}
 	}
-	missing := slicesx.Filter(needed, func(port string) bool { return !listening[port] })
+	missing := slicesx.Filter(needed, func(port string) bool { return !listening[port] && !e.mayRedirect(v, port) })
 	return missing[:min(len(missing), maxPorts)]
 }
 

@@ -29,6 +29,8 @@ type Input struct {
 	Reached map[netip.AddrPort]bool
 	// Needed holds the other nodes' Ports.Needed, by block name. Only Inspect uses it.
 	Needed map[string][]string
+	// Before is Inspection.Ports of the last inspection. Only Inspect uses it.
+	Before map[string]Ports
 }
 
 // examination is the state of one run of the doctor: the input, the roles that this host has according to the config,

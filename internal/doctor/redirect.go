@@ -68,3 +68,45 @@ func (e *examination) judgeRedirects(v config.VRRP, s trackedServer) (result Cli
 		(len(redirected) == 0 && slices.ContainsFunc(e.redirectsTo(s), forCertainClients))
 	return ClientPort{State: Doubtful, What: fmt.Sprintf("they can only reach port %d by a redirect", s.at.Port())}, found
 }
+
+// neededRedirects returns the web ports that a rule on this host redirects from a VIP to the tracked server s, so that
+// every node has to serve them. Only a master can test that, and it remembers the result for as long as it has the rule.
+// It returns none if a hook or a unit may have added the rule for the master only.
+func (e *examination) neededRedirects(v config.VRRP, s trackedServer) (all []string) {
+	group := e.Config.GroupOf(v.Name)
+	hasHooks := v.Notify != nil || (group != nil && group.Notify != nil)
+	if hasHooks || len(v.Units) > 0 || !s.mayHideWebPort() {
+		return nil
+	}
+	redirected := e.decisive(e.redirectedRequests(v, s))
+	for _, port := range webPorts {
+		name := PortName(port, s.protocol)
+		shown := slices.ContainsFunc(redirected, func(r request) bool {
+			return r.to.Port() == port && e.hasAddress(r.to.Addr()) && e.admissionOf(r).state == Open
+		})
+		if shown || (slices.Contains(e.Before[v.Name].Needed, name) && e.redirects(name)) {
+			all = append(all, name)
+		}
+	}
+	return all
+}
+
+// mayHideWebPort reports whether the web ports may be redirected to s.
+func (s trackedServer) mayHideWebPort() bool {
+	return s.protocol == "tcp" && !slices.Contains(webPorts, s.at.Port())
+}
+
+// redirects reports whether a rule is known that may send a port such as "80/tcp" elsewhere.
+func (e *examination) redirects(port string) bool {
+	return len(e.Host.Firewall.NFT) > 0 && slices.ContainsFunc(e.Host.Redirects, func(r firewall.Redirect) bool {
+		return PortName(r.From, "tcp") == port
+	})
+}
+
+// mayRedirect is like redirects, but also true of a web port that rules we can't read may send to a server of v.
+func (e *examination) mayRedirect(v config.VRRP, port string) bool {
+	unread := len(e.Host.Firewall.Legacy) > 0 || e.Host.Firewall.Unread || (e.Segment != nil && e.Segment.Untraced != "")
+	isWeb := slices.ContainsFunc(webPorts, func(web uint16) bool { return PortName(web, "tcp") == port })
+	hidden := unread && isWeb && slices.ContainsFunc(trackedServers(e.Config, v), trackedServer.mayHideWebPort)
+	return hidden || e.redirects(port)
+}

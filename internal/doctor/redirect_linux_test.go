@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -74,4 +75,33 @@ func TestRedirectDoesNotHideAClosedWebPort(t *testing.T) {
 			t.Errorf("with %q, got %+v and %+v", rule, found.ClientPorts, found.Ports)
 		}
 	}
+}
+
+func TestEveryNodeNeedsTheRedirectOfAWebPort(t *testing.T) {
+	testenv.HostOnly(t)
+	w := master(t, "dr")
+	proxy("ct status dnat accept\n", "[::]:8080")(w)
+	w.cfg = loadConfig(t, "d1", strings.Replace(trackerText, "port = 80", "port = 8080", 1))
+	web := []string{"80/tcp"}
+	expect := func(situation string, change func(*Input), needed, missing []string) {
+		t.Helper()
+		in := w.clientPortInput()
+		in.Needed = map[string][]string{"edge": web}
+		change(&in)
+		if p := Inspect(in).Ports["edge"]; !slices.Equal(p.Needed, needed) || !slices.Equal(p.Missing, missing) {
+			t.Errorf("%s, %q are needed and %q are missing", situation, p.Needed, p.Missing)
+		}
+	}
+	asIs := func(*Input) {}
+	wasNeeded := func(in *Input) { in.Before = map[string]Ports{"edge": {Needed: web}} }
+	expect("without the rule", wasNeeded, nil, web)
+	expect("with the old iptables", func(in *Input) { in.Host.Firewall.Legacy = []string{"ip nat"} }, nil, nil)
+
+	nftRedirect("ip daddr 192.0.2.100 tcp dport { 80, 81 } redirect to :8080")(w)
+	expect("with the rule", asIs, web, nil)
+	untested := func(in *Input) { in.Segment = nil }
+	expect("before a test", untested, nil, nil)
+	expect("after an earlier test", func(in *Input) { untested(in); wasNeeded(in) }, web, nil)
+	w.cfg.VRRP[0].Notify = &config.Notify{}
+	expect("with hooks", asIs, nil, nil)
 }

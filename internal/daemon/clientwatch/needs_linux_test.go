@@ -86,6 +86,9 @@ func TestServerThatBindsEachAddressNeedNotListenOnAbsentVIPs(t *testing.T) {
 func TestPortsThatAnotherNodeNeedsAreMissingUnlessTheServerIsDown(t *testing.T) {
 	d := newDatabase(t)
 	peers := FromPeers{Needed: map[string][]string{"edge": {"5432/tcp", "6379/tcp"}}}
+	if p := d.ports(time.Now(), peers); len(p.Missing) > 0 {
+		t.Errorf("after a single look, %q are missing", p.Missing)
+	}
 	if p := d.ports(time.Now(), peers); !slices.Equal(p.Missing, []string{"6379/tcp"}) {
 		t.Errorf("the missing ports are %q, want only 6379/tcp", p.Missing)
 	}

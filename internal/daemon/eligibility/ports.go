@@ -102,6 +102,6 @@ func (r *Router) compareListeners() {
 
 // ListenRemedy returns the advice for a node that doesn't listen on ports that clients use.
 func ListenRemedy(node string, ports []string) string {
-	const advice = "configure the server on %s to listen on %s, as it does on the other node"
+	const advice = "configure the server on %s to listen on %s, or redirect that port, as on the other node"
 	return fmt.Sprintf(advice, node, phrase.And(ports))
 }
