@@ -44,8 +44,11 @@ func (d *Director) startAutomaticHandovers(v nodeview.View) {
 		return
 	}
 	cause := "a tracker has no result here, and those of another node pass"
-	if v.Decisions[routers[0].Name].Reason == policy.Stranded {
+	switch v.Decisions[routers[0].Name].Reason {
+	case policy.Stranded:
 		cause = "a tracked server is down here, and up on another node"
+	case policy.LacksPort:
+		cause = "clients can't use one of their ports here, but can on another node"
 	}
 	names := safetext.List(slicesx.Map(routers, func(r config.VRRP) string { return r.Name }))
 	d.Log.Warn("handing over", "node", v.Config.Node, "router", names, "cause", cause)

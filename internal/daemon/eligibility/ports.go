@@ -87,6 +87,14 @@ func (r Router) UnservedPorts(member Member) []string {
 	})
 }
 
+// ServesMorePorts reports whether a backup would serve a port on which the master of a router without services is
+// turning clients away.
+func (r Router) ServesMorePorts(backup, master Member) bool {
+	listens := slices.ContainsFunc(master.MissingPorts.All(), backup.NeededPorts.Has)
+	admits := slices.ContainsFunc(r.ClientPorts(master.ClosedPorts), backup.OpenPorts.Has)
+	return len(r.Services) == 0 && (listens || admits)
+}
+
 // compareListeners sets the master's Outage if it doesn't listen on a port that clients used on the previous master.
 func (r *Router) compareListeners() {
 	i := slices.IndexFunc(r.Members, func(m Member) bool { return m.Master })

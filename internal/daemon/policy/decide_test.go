@@ -114,6 +114,13 @@ func unsureBesideASuccessor(s *Situation) {
 	s.Comparison.Successor = true
 }
 
+func lacksPort(s *Situation) {
+	s.Node.LacksPorts = true
+	s.Comparison.PortElsewhere = true
+}
+
+func orderEnds(s *Situation) { s.Order = NoOrder }
+
 func TestDecide(t *testing.T) {
 	type events = []change
 	incomplete := func(s *Situation) { s.Settings.Incomplete = true }
@@ -232,6 +239,13 @@ func TestDecide(t *testing.T) {
 		"after an attempt":  {events{becomesMaster, later(time.Hour), unsureBesideASuccessor, gaveWay}, Stay, NotBackup},
 		"a second time":     {events{becomesMaster, later(time.Hour), gaveWay, unsureBesideASuccessor}, GiveWay, NoResult},
 		"and no other node": {events{becomesMaster, later(time.Hour), unsureBesideASuccessor, alone}, Stay, NotBackup},
+
+		"a missing port":         {events{noPreempt, becomesMaster, lacksPort, later(time.Minute)}, GiveWay, LacksPort},
+		"where preemption helps": {events{becomesMaster, lacksPort, later(time.Minute)}, Stay, NotBackup},
+		"right after a takeover": {events{noPreempt, becomesMaster, lacksPort}, Stay, NotBackup},
+		"after a forced failback": {
+			events{noPreempt, lacksPort, takeBack, becomesMaster, lacksPort, orderEnds, later(time.Minute)}, Stay, NotBackup,
+		},
 	}
 	for name, test := range tests {
 		if d := play(test.events...); d.Action != test.move || d.Reason != test.reason {
