@@ -12,6 +12,10 @@ const (
 	maxNameLength = 256 // in bytes, of the full name of a table or list, such as service.check.expect
 )
 
+// pieceLength is how many bytes of settings the decoder gets at a time, rounded up to a whole line. It holds on to the
+// full name of each key until it's done, which takes several hundred times as much memory as deeply dotted keys do.
+const pieceLength = 32 << 10
+
 // withinLimits says what to write instead of a text that exceeds a limit.
 const withinLimits = "the tables and lists in man haldir.toml"
 
@@ -58,11 +62,13 @@ func (b *treeBuilder) newTable(key string, at uint32, origin Origin) *Node {
 	return b.newNode(Node{Key: key, KeyAt: at, Start: at, End: at, Kind: Table, Origin: origin})
 }
 
-// settings reads all keys and values up to the next header, and adds them to a table.
+// settings reads keys and values up to the next header, or until it has a full piece, and adds them to a table.
 func (b *treeBuilder) settings(table *Node, in scope) *Error {
+	start := b.at
 	for {
 		b.skipSeparators()
-		if b.atHeader() || b.peek() == endOfText {
+		full := b.at-start >= pieceLength && b.atLineStart()
+		if full || b.atHeader() || b.peek() == endOfText {
 			return nil
 		}
 		if err := b.keyValue(table, in); err != nil {

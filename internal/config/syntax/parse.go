@@ -56,6 +56,9 @@ func parse(text string, schema Schema) (*Node, error) {
 		if b.peek() == endOfText {
 			return b.root, nil
 		}
+		if !b.atHeader() { // the table's settings fill more than one piece
+			continue
+		}
 
 		start = b.at
 		table, in, treeErr = b.header()

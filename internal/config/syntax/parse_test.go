@@ -101,6 +101,46 @@ func numbered(format string, n int) string {
 	return text.String()
 }
 
+func TestLongTableIsDecodedInPieces(t *testing.T) {
+	const lines = pieceLength / 4
+	long := numbered("  t.k%06d = 'x' # comment\n", lines)
+
+	b := newTreeBuilder(long, anyKeys{})
+	if err := b.settings(b.root, scope{}); err != nil || b.at > 2*pieceLength {
+		t.Errorf("the first piece has %d bytes (%v), want about %d", b.at, err, pieceLength)
+	}
+
+	root, err := Parse("[[a]]\n"+long+"[b]\nc = 1", anyKeys{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := strings.Split(numbered("a[0].t.k%06d=x is a string\n", lines)+"b.c=1 is a number", "\n")
+	if diff := cmp.Diff(want, leaves(root)); diff != "" {
+		t.Errorf("-want +got:\n%s", diff)
+	}
+
+	fullLine := "a = '" + strings.Repeat("x", pieceLength) + "'"
+	mistakes := map[string]int{ // with their lines
+		long + "t.k000000 = 1":   lines + 1,
+		long + "t = 1":           lines + 1,
+		long + "u = x":           lines + 1,
+		fullLine + " b = 1":      1,
+		fullLine + ",\nb = 1":    1,
+		fullLine + "\nb = 1 2\n": 2,
+	}
+	for text, want := range mistakes {
+		end := text[len(text)-15:]
+		_, err := Parse(text, anyKeys{})
+		if err == nil {
+			t.Errorf("...%q: accepted", end)
+			continue
+		}
+		if line, _ := (&Source{Text: text}).Position(err.Start); line != want {
+			t.Errorf("...%q: %s in line %d, want line %d", end, err.Message, line, want)
+		}
+	}
+}
+
 // hostileShapes write texts whose length is proportional to n.
 var hostileShapes = map[string]func(n int) string{
 	"dotted key":       func(n int) string { return strings.Repeat("a.", n) + "a = 1" },

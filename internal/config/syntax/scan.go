@@ -44,10 +44,10 @@ func (s *scanner) skipLine() {
 }
 
 // atHeader reports whether the next byte is a bracket at the start of a line.
-func (s *scanner) atHeader() bool {
-	if s.peek() != '[' {
-		return false
-	}
+func (s *scanner) atHeader() bool { return s.peek() == '[' && s.atLineStart() }
+
+// atLineStart reports whether only blanks come before the next byte on its line.
+func (s *scanner) atLineStart() bool {
 	before := strings.TrimRight(s.text[:s.at], " \t")
 	return before == "" || strings.HasSuffix(before, "\n")
 }
