@@ -104,13 +104,18 @@ func inPath(name string) (program string, found bool) {
 	return "", false
 }
 
+// quoted matches a string or an escaped character in a shell script.
+const quoted = `'[^']*'|"(?:\\.|[^"\\])*"|\\.`
+
 var (
-	execCommand = lazyregexp.New(`\bexec +((?:'[^']*'|[^';&|\n])+)`)
+	// execCommand also matches quoted text, with an empty group, so that an exec inside that text isn't found.
+	execCommand = lazyregexp.New(quoted + `|\bexec +((?:` + quoted + `|[^';&|\n])+)`)
 	shellWord   = lazyregexp.New(`'[^']*'|\S+`)
 )
 
 // safeExecs checks the commands that follow exec in the text of a shell script, which is how an imported config runs a
-// different script on each node. A missing program is no error, because it may be meant for another node.
+// different script on each node. A missing program is no error, because it may be meant for another node. An exec
+// in quotes doesn't count, because it's meant for a command such as su or ssh, which runs it as someone else.
 func safeExecs(text, user string) error {
 	for _, match := range execCommand().FindAllStringSubmatch(text, -1) {
 		words := shellWord().FindAllString(match[1], -1)

@@ -128,6 +128,9 @@ func TestSafeCommand(t *testing.T) {
 		{"root", []string{"/bin/sh", "-c", "case a in b) exec /none;; a) exec '" + script + "' x;; esac"}, true},
 		{"root", []string{"/bin/sh", "-c", "exec /bin/sh " + script}, true},
 		{"root", []string{"/bin/sh", "-c", "exec >" + script + "; exec /bin/cat " + script}, false},
+		{"root", []string{"/bin/sh", "-c", "su app -c 'exec " + script + "'"}, false},
+		{"root", []string{"/bin/sh", "-c", `exec /bin/su app -c "cd /; exec ` + script + ` x"`}, false},
+		{"root", []string{"/bin/sh", "-c", `exec /none 'it'\''s' || exec ` + script + ` 'x'`}, true},
 	}
 	for _, test := range tests {
 		err := SafeCommand(test.args, test.user)
