@@ -38,6 +38,7 @@ type habit struct {
 	download bool
 	http2    bool
 	narrow   bool // it fetches a large file through the narrow path
+	second   bool // it uses a layout's second service
 }
 
 func (r recipe) habits() []habit {
@@ -49,6 +50,11 @@ func (r recipe) habits() []habit {
 	}
 	if r.proxies() {
 		all = append(all, habit{name: "HTTP/2", life: r.life(), http2: true})
+	}
+	if r.layout.secondJob() != "" {
+		all = append(all,
+			habit{name: "young, second service", life: time.Second, second: true},
+			habit{name: "busy, second service", life: r.life(), second: true})
 	}
 	return all
 }
@@ -112,6 +118,9 @@ type client struct {
 // target returns the destination of a new connection.
 func (c client) target() netip.AddrPort {
 	target := *c.site.target.Load()
+	if c.habit.second {
+		target = netip.AddrPortFrom(target.Addr(), secondPort)
+	}
 	if c.source.Is6() {
 		return netip.AddrPortFrom(twin(target.Addr()), target.Port())
 	}

@@ -69,6 +69,33 @@ func (l layout) serverAddresses() []netip.Addr {
 	return []netip.Addr{hostIn(network, 11), hostIn(network, 12)}
 }
 
+// secondPort is the port of the second service, which has a real server of its own.
+const secondPort = 443
+
+// secondJob returns the second service's forwarding mode, or "" if there's only one service. Of the two services, one
+// always has its replies pass through the master, and the other doesn't.
+func (l layout) secondJob() trait {
+	switch {
+	case !l.has(mixedServices) || l.has(jobProxy):
+		return ""
+	case l.has(jobNAT, jobSNAT):
+		return jobDR
+	}
+	return jobNAT
+}
+
+// secondServer returns the address of the second service's real server.
+func (l layout) secondServer() netip.Addr {
+	_, network := l.vrrpLink()
+	if l.secondJob() == jobNAT {
+		network = innerNetwork
+	}
+	return hostIn(network, 13)
+}
+
+// usesNAT reports whether either service uses nat, so that the inner network's gateway address is a VIP.
+func (l layout) usesNAT() bool { return l.has(jobNAT) || l.secondJob() == jobNAT }
+
 // inServedFamilies returns IPv4 addresses, their IPv6 twins or both, depending on what the clients use.
 func (r row) inServedFamilies(addresses ...netip.Addr) (all []netip.Addr) {
 	if !r.layout.has(onlyIPv6) {
@@ -108,7 +135,7 @@ func (l layout) addressLists() (advertised, also []string) {
 		}
 	}
 	place(layoutVIP, "eth0")
-	if l.has(jobNAT) {
+	if l.usesNAT() {
 		place(hostIn(innerNetwork, 1), "eth1")
 	}
 	if len(advertised) == 0 || l.hasSNATSource() {
@@ -149,7 +176,8 @@ func (l layout) vrrpTable() string {
 	add(threeEqual, "priority = { web1 = 100, web2 = 100, web3 = 100 }", "preempt = false")
 	add(vipOnBare, "routes = ["+l.tomlList(defaultRoute, hostIn(frontNetwork, 1))+"]")
 	add(viaPeers, "peers = ["+l.tomlList(quoted, l.nodeAddresses(network)...)+"]")
-	if !l.has(vipOnVRRP, jobNAT, jobSNAT) { // haldir check asks whether an interface without a VIP is a direct cable
+	// haldir check asks whether an interface without a VIP is a direct cable.
+	if !l.has(vipOnVRRP, jobSNAT) && !l.usesNAT() {
 		lines = append(lines, "without_carrier = false")
 	}
 	add(viaVMAC, "vmac = true")
@@ -160,65 +188,88 @@ func (l layout) vrrpTable() string {
 
 const layoutService = `
 [[service]]
-name = "web"
+name = %q
 listen = [%s]
 forward = %q
 load = %q
-check = { type = "http", port = 80, path = "/health" }
+check = { type = "http", port = %d, path = "/health" }
 real = [%s]
-%s
-[connection_sync]
-interface = %q
-id = 100
 `
 
 func (l layout) serviceTables() string {
 	if l.has(jobProxy) {
 		return ""
 	}
-	listen := func(a netip.Addr) string { return strconv.Quote(netip.AddrPortFrom(a, 80).String()) }
-	real := func(a netip.Addr) string { return fmt.Sprintf("{ address = %q }", a) }
-	syncInterface, _ := l.vrrpLink()
-	if l.has(jobNAT) {
-		syncInterface = "eth1"
-	}
-	more := ""
-	if l.hasSNATSource() {
-		more = "snat_source = [" + l.tomlList(quoted, hostIn(innerNetwork, 100)) + "]\n"
-	}
 	forward, load := l[0], "always"
 	if l.has(jobNodes) {
 		forward, load = jobDR, "master"
+	}
+	service := func(name string, port uint16, forward trait, servers ...netip.Addr) string {
+		listen := func(a netip.Addr) string { return strconv.Quote(netip.AddrPortFrom(a, port).String()) }
+		real := func(a netip.Addr) string { return fmt.Sprintf("{ address = %q }", a) }
+		return fmt.Sprintf(layoutService,
+			name, l.tomlList(listen, layoutVIP), forward, load, port, l.tomlList(real, servers...))
+	}
+
+	text := service("web", 80, forward, l.serverAddresses()...)
+	if l.hasSNATSource() {
+		text += "snat_source = [" + l.tomlList(quoted, hostIn(innerNetwork, 100)) + "]\n"
+	}
+	if l.has(jobNodes) {
 		// With DR, a refused connection counts as active for a minute. The story has so few clients for three servers
 		// that wlc would pass over one that has just recovered.
-		more = "scheduler = \"wrr\"\n"
+		text += "scheduler = \"wrr\"\n"
 	}
-	return fmt.Sprintf(layoutService,
-		l.tomlList(listen, layoutVIP), forward, load, l.tomlList(real, l.serverAddresses()...), more, syncInterface)
+	if l.secondJob() != "" {
+		text += service("second", secondPort, l.secondJob(), l.secondServer())
+	}
+	syncInterface, _ := l.vrrpLink()
+	if l.usesNAT() {
+		syncInterface = "eth1"
+	}
+	return text + fmt.Sprintf("\n[connection_sync]\ninterface = %q\nid = 100\n", syncInterface)
 }
 
-// layoutFirewall drops whatever it doesn't allow, and invalid packets, as ufw and firewalld do. It opens the ports in
-// the production guide's tables. The second table keeps conntrack running while the first is restarted. Otherwise the
-// firewall itself would drop packets of the connections that it had lost track of.
-const layoutFirewall = `table inet wall {
+// statefulInput drops whatever it doesn't allow, and invalid packets, as ufw and firewalld do. It opens the ports in
+// the production guide's tables.
+const statefulInput = `
 	chain input {
 		type filter hook input priority 0; policy drop
 		iif lo accept
 		meta l4proto { icmp, ipv6-icmp } accept
 		ct state established,related accept
-		ct state invalid drop
+		%s
 		meta l4proto vrrp accept
-		tcp dport { 80, 443 } accept
 		ip saddr { %s } meta l4proto { tcp, udp } th dport { 8848, 9513 } accept
 		ip6 saddr { fe80::/10, %s } meta l4proto { tcp, udp } th dport 9513 accept
-	}
+	}`
+
+const statefulForward = `
 	chain forward {
 		type filter hook forward priority 0; policy drop
 		ct state established,related accept
 		ct state invalid drop
 		%s
+	}`
+
+// innerInterfaces includes those on which packets for a virtual MAC arrive.
+const innerInterfaces = `{ "eth1", "vr4.100.eth1", "vr6.100.eth1" }`
+
+// gatewayForward names interfaces, so a test packet on any other interface gets a different answer than a client's.
+const gatewayForward = `
+	chain forward {
+		type filter hook forward priority 0; policy drop
+		ct state established,related accept
+		iifname ` + innerInterfaces + ` oifname eth0 accept
 	}
-}
+	chain postrouting {
+		type nat hook postrouting priority srcnat
+		ip saddr 10.1.0.0/24 oifname eth0 masquerade
+	}`
+
+// trackingTable keeps conntrack running while the firewall is restarted. Otherwise the firewall itself would drop
+// packets of the connections that it had lost track of.
+const trackingTable = `
 table inet tracking {
 	chain input {
 		type filter hook input priority 0
@@ -227,18 +278,28 @@ table inet tracking {
 }
 `
 
+func (l layout) hasFirewall() bool { return l.has(stateful, asGateway) }
+
 // firewallRules returns the nodes' ruleset. It leaves the network of the address in "also" closed to the other nodes,
 // because haldir doesn't need that network.
 func (l layout) firewallRules() string {
-	nodes := append(l.nodeAddresses(frontNetwork), l.nodeAddresses(innerNetwork)...)
-	join := func(addresses []netip.Addr) string {
-		return strings.Join(slicesx.Map(addresses, netip.Addr.String), ", ")
+	clientsIn := "ct state invalid drop; tcp dport { 80, 443 } accept"
+	chains := fmt.Sprintf(statefulForward, "")
+	switch {
+	case l.has(asGateway):
+		clientsIn = "iifname " + innerInterfaces + " accept; ct state new tcp dport { 80, 443 } accept"
+		chains = gatewayForward
+	case l.usesNAT():
+		chains = fmt.Sprintf(statefulForward, "iifname != eth0 tcp sport { 80, 443 } accept")
 	}
-	serversOut := ""
-	if l.has(jobNAT) {
-		serversOut = "iifname != eth0 tcp sport 80 accept"
+	if l.has(stateful) {
+		nodes := append(l.nodeAddresses(frontNetwork), l.nodeAddresses(innerNetwork)...)
+		join := func(addresses []netip.Addr) string {
+			return strings.Join(slicesx.Map(addresses, netip.Addr.String), ", ")
+		}
+		chains += fmt.Sprintf(statefulInput, clientsIn, join(nodes), join(slicesx.Map(nodes, twin)))
 	}
-	return fmt.Sprintf(layoutFirewall, join(nodes), join(slicesx.Map(nodes, twin)), serversOut)
+	return "table inet wall {" + chains + "\n}" + trackingTable
 }
 
 func TestEveryLayoutHasAValidConfig(t *testing.T) {

@@ -49,6 +49,12 @@ const (
 
 	clientsOnLAN  trait = "lan"
 	clientsRouted trait = "routed"
+
+	oneService    trait = "single"
+	mixedServices trait = "mixed" // a second service forwards in another mode, except beside a proxy
+
+	noGateway trait = "host"
+	asGateway trait = "gateway" // the firewall forwards and masquerades only what goes from eth1 to eth0
 )
 
 // choices lists the traits that exclude each other. The trait vipOnSlash32 counts as a kind of vipOnBare.
@@ -62,6 +68,8 @@ var choices = [...][]trait{
 	{onlyIPv4, onlyIPv6, bothFamilies},
 	{plainLink, bridged, bonded},
 	{clientsOnLAN, clientsRouted},
+	{oneService, mixedServices},
+	{noGateway, asGateway},
 }
 
 const (

@@ -31,7 +31,9 @@ var caveats = []caveat{
 }
 
 // translatesBehindFirewall reports whether the firewall test needs a running haldir, which tracks the connections.
-func translatesBehindFirewall(l layout) bool { return l.has(jobNAT, jobSNAT) && l.has(stateful) }
+func translatesBehindFirewall(l layout) bool {
+	return (l.usesNAT() || l.has(jobSNAT)) && l.hasFirewall()
+}
 
 func has(traits ...trait) func(layout) bool { return func(l layout) bool { return l.has(traits...) } }
 
@@ -73,7 +75,7 @@ var footnotes = []footnote{
 	{hasAll(threeEqual, jobSNAT), "Equal snat backups aren't forced to tie, as a second move stalls connections."},
 	{has(threeNodes, threeEqual), "Nobody polls the third node, so its log stands in for its status and metrics."},
 	{has(jobNodes), "With the job nodes, a preemption or a move to an equal may cut connections under 3 s old."},
-	{has(stateful), "The client never reuses a port, because a stale conntrack entry would delay its reset."},
+	{layout.hasFirewall, "The client never reuses a port, because a stale conntrack entry would delay its reset."},
 	{has(viaVMAC), "With vmac, the old master keeps the VIP for another 0.2 s, for packets that are on their way."},
 }
 

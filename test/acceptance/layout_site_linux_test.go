@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 )
 
@@ -29,6 +30,9 @@ func (s *site) buildLayout() {
 	for _, address := range servers {
 		s.addRealServer(netip.AddrPortFrom(address, 80))
 	}
+	if l.secondJob() != "" {
+		s.addRealServer(netip.AddrPortFrom(l.secondServer(), secondPort))
+	}
 
 	s.master, s.backup = s.newLayoutNode(0), s.newLayoutNode(1)
 	if !l.has(twoNodes) {
@@ -36,7 +40,7 @@ func (s *site) buildLayout() {
 		s.third.unpolled = true
 	}
 	if l.has(jobNodes) {
-		s.reals = s.nodes()
+		s.reals = append(s.nodes(), s.reals...)
 	}
 	key := s.reals[0].Run("haldir pair key")
 	for _, h := range s.nodes() {
@@ -47,10 +51,18 @@ func (s *site) buildLayout() {
 
 // innerRouter returns the router's address in the inner network. With NAT, the usual address is a VIP.
 func (l layout) innerRouter() netip.Addr {
-	if l.has(jobNAT) {
+	if l.usesNAT() {
 		return hostIn(innerNetwork, 254)
 	}
 	return hostIn(innerNetwork, 1)
+}
+
+// serviceOn returns the service that a real server's port belongs to.
+func (s *site) serviceOn(port uint16) config.Service {
+	if s.layout.secondJob() != "" && port == secondPort {
+		return s.config.Services[1]
+	}
+	return s.config.Services[0]
 }
 
 // newLayoutNode adds a node, whose boot script sets up its network the way a network manager would.
@@ -61,7 +73,7 @@ func (s *site) newLayoutNode(index int) *host {
 	h := &host{Host: s.Host(fmt.Sprint("web", index+1)), site: s, addresses: []netip.Addr{own(vrrpNetwork)}}
 
 	commands := s.plugInterface(h.Host, "eth0", own(frontNetwork))
-	if !l.has(vipOnVRRP) || l.has(jobNAT) {
+	if !l.has(vipOnVRRP) || l.usesNAT() {
 		commands = append(commands, s.plugInterface(h.Host, "eth1", own(innerNetwork))...)
 	}
 	if l.has(withAlso) {
@@ -70,7 +82,7 @@ func (s *site) newLayoutNode(index int) *host {
 	commands = append(commands, s.routeCommands()...)
 	h.write("network", strings.Join(commands, "\n")+"\n")
 	h.setup = "ip -batch /etc/haldir/network\n"
-	if l.has(stateful) {
+	if l.hasFirewall() {
 		h.write("wall.nft", l.firewallRules())
 		h.setup += startFirewall + "\n"
 	}

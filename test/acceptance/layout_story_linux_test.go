@@ -14,7 +14,7 @@ import (
 // story is the one event that every layout goes through, between its start and its stop.
 var story = column{name: "story", brief: true, play: func(c *cell) {
 	c.handOverAndBack()
-	if c.layout.has(stateful) {
+	if c.layout.hasFirewall() {
 		const restart = "nft delete table inet wall; sleep 2; " + startFirewall
 		c.planned("the firewall restarts", c.on(c.master), c.command(c.master, restart))
 	}

@@ -86,7 +86,7 @@ func (h *host) addNginx(port uint16) {
 		if h.site.layout.has(onlyIPv6) {
 			firstPort = fmt.Sprintf("[::]:%d ipv6only=off", port)
 		}
-		for _, listener := range h.site.config.Services[0].Listen[1:] {
+		for _, listener := range h.site.serviceOn(port).Listen[1:] {
 			all := "*"
 			if listener.Addr().Is6() {
 				all = "[::]"

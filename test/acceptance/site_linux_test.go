@@ -155,8 +155,14 @@ func (s *site) newNode(name string, number int) *host {
 func (s *site) addRealServer(address netip.AddrPort) {
 	h := s.newHost(fmt.Sprint("rs", len(s.reals)+1), address.Addr())
 	h.addNginx(address.Port())
-	if s.balances() && (s.config.Services[0].ServersHaveVIP() || s.page == production) {
+	answersDirectly := s.balances() && s.serviceOn(address.Port()).ServersHaveVIP()
+	if answersDirectly || (s.balances() && s.page == production) {
 		h.addHaldir("haldir-realserver")
+	}
+	if answersDirectly && s.layout.usesNAT() && inNetwork(innerNetwork).Contains(address.Addr()) {
+		for _, router := range s.inEachFamily(s.layout.innerRouter()) { // the usual gateway is the master
+			h.setup += fmt.Sprintf("ip route replace default via %s\n", router)
+		}
 	}
 	h.start()
 	s.reals = append(s.reals, h)
