@@ -89,6 +89,7 @@ isolate_network=NO
 
 // The modes run one after the other, because the FTP helper applies to the whole kernel.
 func TestPassiveFTPWorksAfterInit(t *testing.T) {
+	const curl = "curl -sS -m 30 --noproxy '*' "
 	for _, mode := range []string{"dr", "tun", "snat", "nat"} {
 		t.Run(mode, func(t *testing.T) {
 			s, client := newInitSite(t)
@@ -125,14 +126,13 @@ func TestPassiveFTPWorksAfterInit(t *testing.T) {
 				h.Write(testsite.ConfigPath, web1.run("cat "+testsite.ConfigPath), 0o644)
 				h.run("haldir realserver apply")
 				h.Start("vsftpd /etc/vsftpd.conf")
-				h.await("ss -Hltn sport 21", "LISTEN")
+				h.await("grep -o ':0015 00000000:0000 0A' /proc/net/tcp", ":0015") // listening on port 21
 			}
 			web1.run("haldir check")
 			web1.Start("haldir run")
 			web1.await("ipvsadm -Ln | grep -c -- '-> [0-9]'", "2")
 			web1.awaitVIP()
 
-			const curl = "curl -sS -m 30 --noproxy '*' "
 			client.await(curl+"ftp://192.0.2.100/name", "rs")
 			for _, command := range []string{"--epsv", "--disable-epsv --no-ftp-skip-pasv-ip"} {
 				for range 2 { // a data connection mustn't just happen to reach the right server
