@@ -113,7 +113,7 @@ func (c *cell) do(step judge.Step, action func()) {
 	c.hurried = false
 	switch {
 	case c.layout.has(jobNodes): // the sync keeps all connections, except the newest if the successor isn't known
-		step.Cost.MovesBreak = step.Cost.MovesBreak || step.Kind == judge.Recovery || c.layout.has(threeEqual)
+		step.Cost.MovesBreak = c.layout.has(threeEqual)
 		step.Cost.MovesKeep = syncedAge
 	case !c.lingers():
 		step.Cost.MovesBreak = true

@@ -31,9 +31,7 @@ func (c *cell) failback() {
 	if c.router().VMAC {
 		back = back.within(200 * time.Millisecond) // the old master serves the packets that are still on their way
 	}
-	step := judge.Step{Name: "failback", Kind: judge.Planned, Effect: judge.Effect(back)}
-	step.Cost.MovesBreak = c.layout.has(jobNodes) // it's a preemption
-	c.do(step, c.command(c.master, "haldir failback"))
+	c.planned("failback", back, c.command(c.master, "haldir failback"))
 }
 
 // masterFails is a failure that silences the master.

@@ -274,3 +274,46 @@ func TestSNATConnectionsToTheMastersAreResetAndCounted(t *testing.T) {
 		}
 	}
 }
+
+// The kernel takes up to 3 s to sync a new connection, and a failback doesn't wait for that.
+func TestFailbackKeepsTheNewestConnections(t *testing.T) {
+	nodes, client := newServingNodes(t, 2, "[connection_sync]\ninterface = \"eth0\"\nid = 100")
+	web1, web2 := nodes[0], nodes[1]
+	web1.failover()
+	web2.awaitPool(2)
+
+	ctx, stop := context.WithCancel(t.Context())
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	defer stop()
+	for number := range 8 {
+		clients.Go(func() {
+			_ = syncx.Sleep(ctx, time.Duration(number)*250*time.Millisecond)
+			for ctx.Err() == nil {
+				conn, _, err := client.reach("")
+				for i := 0; i < 10 && err == nil; i++ {
+					_ = syncx.Sleep(ctx, 200*time.Millisecond)
+					_, err = askName(conn)
+				}
+				if err != nil {
+					t.Errorf("a connection fails: %v", err)
+					return
+				}
+				_ = conn.Close()
+			}
+		})
+	}
+	web1.run("haldir failback")
+	web1.awaitPool(2)
+}
+
+func TestTwoMastersDoNotForwardToEachOther(t *testing.T) {
+	nodes, client := newServingNodes(t, 2, "")
+	nodes[1].site.Switches.Run(`nft 'add table bridge split
+		add chain bridge split forward { type filter hook forward priority 0; }
+		add rule bridge split forward meta l4proto vrrp drop'`)
+	nodes[1].await("ip address show dev eth0 | grep -o 192.0.2.100/", "192")
+	nodes[0].awaitPool(1)
+	nodes[1].awaitPool(1)
+	client.hold(sixSources...)
+}

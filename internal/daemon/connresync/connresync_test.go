@@ -140,3 +140,16 @@ func TestNodeThatIsARealServerCopiesOnceMoreAsItLeaves(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeThatIsARealServerCopiesBeforeItIsPreempted(t *testing.T) {
+	c := configtest.ConnectionSync("lvs1")
+	c.OwnServers = []netip.Addr{c.Services[0].Real[0].Address}
+	v := viewOf(c, vrrp.Master)
+	v.Peers = []peermsg.Peer{{Message: peermsg.Message{Routers: []peermsg.Router{{Name: "edge"}}}, Last: v.Now}}
+	s, _ := Schedule{}.Advance(v)
+	v.Peers[0].Routers[0].Preempts = true
+	s, first := s.Advance(v)
+	if _, second := s.Advance(v); !first.Send || second.Send {
+		t.Errorf("the work is %+v and then %+v, want one copy", first, second)
+	}
+}

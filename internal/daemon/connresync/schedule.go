@@ -52,6 +52,7 @@ type Schedule struct {
 type receiver struct {
 	checked bool // the node has health check results for all of its services
 	serving int  // how many of its virtual routers and lingers need IPVS services in its kernel
+	taking  int  // how many virtual routers it's about to preempt; see peermsg.Router.Preempts
 }
 
 // Work says which copies of the IPVS connection table the caller has to start now.
@@ -70,6 +71,7 @@ func (s Schedule) Advance(v nodeview.View) (Schedule, Work) {
 		return Schedule{}, Work{}
 	}
 	next := Schedule{Due: s.Due, bindDue: s.bindDue, bindPause: s.bindPause, receivers: make(map[string]receiver)}
+	preempted := false
 	for i := range v.Peers {
 		p := &v.Peers[i]
 		if p.Silent(v.Now) {
@@ -78,6 +80,7 @@ func (s Schedule) Advance(v nodeview.View) (Schedule, Work) {
 		now := receiverOf(p)
 		next.receivers[p.RunID] = now
 		before, known := s.receivers[p.RunID]
+		preempted = preempted || now.taking > before.taking
 		hasLoaded := now.checked && !before.checked
 		hasUnloaded := now.serving < before.serving
 		// A node needs the table if it has just started or been heard again, if it has finished checking its real
@@ -101,7 +104,7 @@ func (s Schedule) Advance(v nodeview.View) (Schedule, Work) {
 	work := Work{Send: timex.Reached(next.Due, v.Now), Bind: tookOver || timex.Reached(next.bindDue, v.Now)}
 	// A node that's also a real server can't linger, so its newest connections depend on one last copy. With snat, that
 	// copy would only revive the entries that the successor resets.
-	if next.leaving > s.leaving && len(v.Config.OwnServers) > 0 {
+	if (preempted || next.leaving > s.leaving) && len(v.Config.OwnServers) > 0 {
 		work.Send = work.Send || !slices.ContainsFunc(v.Config.Services, config.Service.SNAT)
 	}
 	if work.Bind {
@@ -135,6 +138,9 @@ func receiverOf(p *peermsg.Peer) receiver {
 	for i := range p.Routers {
 		if state := p.Routers[i].State; state.Holds() {
 			r.serving++
+		}
+		if p.Routers[i].Preempts {
+			r.taking++
 		}
 	}
 	for _, l := range p.Lingers {

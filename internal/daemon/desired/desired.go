@@ -128,6 +128,9 @@ func Compute(in Inputs) State {
 		if len(in.Directors) > 0 {
 			d.Next = timex.Earlier(d.Next, handoverEnd(v, role, in.Now))
 		}
+		if by := in.NodeServers[v.Name].PreemptedBy; by.After(in.Now) {
+			d.Next = timex.Earlier(d.Next, by)
+		}
 		d.addLink(v, role)
 		if role.Holds() {
 			d.addHeld(v, role)

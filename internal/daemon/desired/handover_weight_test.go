@@ -87,6 +87,23 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 			next:   now.Add(time.Second),
 		},
 		{
+			name:   "one that is about to be preempted",
+			config: pool(own, peer),
+			role:   masterFor(time.Hour),
+			peers:  []netip.Addr{peer},
+			known:  NodeServers{Successor: []netip.Addr{peer}, PreemptedBy: now.Add(5 * time.Second)},
+			want:   map[netip.Addr]uint32{own: 0, peer: 5},
+			next:   now.Add(5 * time.Second),
+		},
+		{
+			name:   "one of two masters",
+			config: pool(own, peer, third),
+			role:   masterFor(time.Hour),
+			peers:  []netip.Addr{peer, third},
+			known:  NodeServers{Masters: []netip.Addr{peer}},
+			want:   map[netip.Addr]uint32{own: 5, peer: 0, third: 5},
+		},
+		{
 			name:   "after the exchange",
 			config: pool(own, peer, third),
 			role:   masterFor(5 * time.Second),

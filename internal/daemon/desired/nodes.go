@@ -18,14 +18,19 @@ import (
 type NodeServers struct {
 	// Unloaded lists the servers whose nodes have confirmed that they don't have the router's services loaded.
 	Unloaded []netip.Addr
-	// Successor lists the servers on the node that this one is handing over to. It's empty unless that node is sure to
-	// send no connections back.
+	// Masters lists the servers whose nodes say that they hold the router's VIPs too, as in a split brain.
+	Masters []netip.Addr
+	// Successor lists the servers on the node that this one is handing over to, or that is about to preempt it. It's
+	// empty unless that node is sure to send no connections back.
 	Successor []netip.Addr
+	// PreemptedBy is when a master stops expecting that preemption, or zero if none has been announced.
+	PreemptedBy time.Time
 }
 
 // Equal reports whether two values are equal.
 func (n NodeServers) Equal(other NodeServers) bool {
-	return slices.Equal(n.Unloaded, other.Unloaded) && slices.Equal(n.Successor, other.Successor)
+	return slices.Equal(n.Unloaded, other.Unloaded) && slices.Equal(n.Masters, other.Masters) &&
+		slices.Equal(n.Successor, other.Successor) && n.PreemptedBy.Equal(other.PreemptedBy)
 }
 
 // handoverEnd returns until when two nodes might both have a router's IPVS services loaded, or zero if no handover is
@@ -55,7 +60,7 @@ func (in *Inputs) mayHaveLoaded(s *config.Service, listen netip.AddrPort, v *con
 	case !role.Holds() || s.LoadAlways:
 		return in.Directors
 	case v == nil || handoverEnd(*v, role, in.Now).IsZero():
-		return nil
+		return in.NodeServers[router].Masters
 	case role.State != vrrp.Master: // any of them may be the next master
 		return in.Directors
 	}

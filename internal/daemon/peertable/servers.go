@@ -3,9 +3,11 @@ package peertable
 import (
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
+	"github.com/haldir-lb/haldir/internal/daemon/policy"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
@@ -23,6 +25,11 @@ func unloadedFor(v nodeview.View, own *Own, router string) (unloaded bool, follo
 		follows = role.Master.WithZone("")
 	}
 	return !role.Holds(), follows
+}
+
+// preempts returns the field Preempts of this node's peermsg.Router.
+func preempts(v nodeview.View, own *Own, router string) bool {
+	return own.Unloaded[router] && v.Decisions[router].Action == policy.Preempt
 }
 
 // NodeServers works out what the messages say about the other nodes that are real servers, for each virtual router
@@ -66,7 +73,11 @@ func NodeServers(
 			if unloaded {
 				found.Unloaded = append(found.Unloaded, p.RealServerAddrs...)
 			}
-			if role.State != vrrp.Leaving || r.State != vrrpstate.Backup || r.Priority < highest {
+			if r.State.Holds() {
+				found.Masters = append(found.Masters, p.RealServerAddrs...)
+			}
+			mayTakeOver := role.State == vrrp.Leaving || r.Preempts
+			if !mayTakeOver || r.State != vrrpstate.Backup || r.Priority < highest {
 				continue
 			}
 			found.Successor = nil
@@ -75,13 +86,32 @@ func NodeServers(
 			}
 			highest = r.Priority
 		}
-		// The successor stops reporting as a backup when it takes over, so keep the first answer.
-		if chosen := before[name].Successor; role.GivesWay() && chosen != nil {
-			found.Successor = chosen
-		}
+		found.Successor, found.PreemptedBy = keepSuccessor(v, name, before[name], found.Successor)
 		all[name] = found
 	}
 	return all
+}
+
+// keepSuccessor returns the fields Successor and PreemptedBy, given the successor that the latest messages point to.
+// A successor stops reporting as a backup when it takes over, so the first answer stays. A preemption can also fail to
+// happen, as in a sync group, so a master only expects one for as long as an election takes.
+func keepSuccessor(
+	v nodeview.View, router string, before desired.NodeServers, reported []netip.Addr,
+) (successor []netip.Addr, preemptedBy time.Time) {
+	role := v.Roles[router]
+	switch {
+	case role.GivesWay() && before.Successor != nil:
+		return before.Successor, time.Time{}
+	case role.State != vrrp.Master:
+		return reported, time.Time{}
+	case v.Now.Before(before.PreemptedBy):
+		return before.Successor, before.PreemptedBy
+	case reported == nil:
+		return nil, time.Time{}
+	case before.PreemptedBy.IsZero():
+		return reported, v.Now.Add(4*v.Router(router).Interval + desired.ReleaseTimeout)
+	}
+	return nil, before.PreemptedBy
 }
 
 // usesWholePool reports whether a node will use all real servers in this node's config, and so its own. Otherwise it
