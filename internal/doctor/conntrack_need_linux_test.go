@@ -17,6 +17,7 @@ func TestNeedForConntrackSaysWhatItRestsOn(t *testing.T) {
 		byOther     = "iifname eth0 oifname other accept; "
 	)
 	routeless := standInLayouts["a master without a route"]
+	serving := outerLayout{vip: outerBackup.vip, serves: true}
 	tests := map[string]struct {
 		layout  outerLayout
 		forward string
@@ -29,6 +30,7 @@ func TestNeedForConntrackSaysWhatItRestsOn(t *testing.T) {
 		"a master confirms it":             {outerMaster, byOther, false, true, firewall.RealInterface},
 		"a backup doesn't risk DR":         {outerBackup, byInterface, true, false, firewall.StandIn},
 		"nor with a rule about addresses":  {outerBackup, byAddress, true, false, firewall.StandIn},
+		"nor as a real server":             {serving, byInterface, true, false, firewall.StandIn},
 		"unless no rule could help NAT":    {outerBackup, "", true, true, firewall.StandIn},
 		"a master has nothing to wait for": {routeless, byOther, true, true, firewall.StandIn},
 		"a network of its own leaves nothing to refute": {

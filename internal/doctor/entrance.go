@@ -3,8 +3,10 @@ package doctor
 import (
 	"cmp"
 	"net/netip"
+	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -40,7 +42,7 @@ func (n entrance) path() string {
 func (e *examination) entranceOf(vip netip.Addr, servers []config.Real) entrance {
 	block, _ := e.blockOf(vip)
 	front := e.frontOf(block, vip)
-	n := entrance{front: front, ifname: front, client: e.clientOn(front, block, vip), held: e.hasAddress(vip)}
+	n := entrance{front: front, ifname: front, client: e.clientOn(front, block, vip), held: e.attracts(front, vip)}
 	if n.client.IsValid() {
 		n.ownNetwork = e.unusedAddress(front, vip).IsValid()
 		return n
@@ -57,6 +59,15 @@ func (e *examination) entranceOf(vip netip.Addr, servers []config.Real) entrance
 		}
 	}
 	return n
+}
+
+// attracts reports whether this host has a VIP in such a way that clients arrive on the interface front. A backup
+// that's also a real server only has it on the loopback interface.
+func (e *examination) attracts(front string, vip netip.Addr) bool {
+	return slices.ContainsFunc(e.Host.Has(vip), func(a facts.Address) bool {
+		link, _ := e.Host.Link(a.Interface)
+		return !link.Loopback || front == "" || front == a.Interface
+	})
 }
 
 // clientOn makes up a source address for test packets that arrive for vip on the interface ifname. The result is

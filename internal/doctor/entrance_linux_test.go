@@ -42,6 +42,7 @@ type outerLayout struct {
 	gateway   bool // the default route leads through that interface
 	policy    bool // only the VIP's replies leave through that interface, by a routing rule
 	heartbeat bool // VRRP runs on a link that's too small for a test
+	serves    bool // the node is also a real server, so it has the VIP on lo
 }
 
 var (
@@ -74,6 +75,9 @@ func (l outerLayout) host(t *testing.T, mode string) *ward {
 	}
 	if l.master {
 		w.addAddress("outer", l.vip)
+	}
+	if l.serves {
+		w.addAddress("lo", outerWeb.Addr().String()+"/32")
 	}
 	if l.gateway || l.policy {
 		w.changeLink("outer", func(link netlink.Link) error {
