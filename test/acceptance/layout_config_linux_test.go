@@ -192,7 +192,7 @@ name = %q
 listen = [%s]
 forward = %q
 load = %q
-check = { type = "http", port = %d, path = "/health" }
+check = %s
 real = [%s]
 `
 
@@ -204,14 +204,14 @@ func (l layout) serviceTables() string {
 	if l.has(jobNodes) {
 		forward, load = jobDR, "master"
 	}
-	service := func(name string, port uint16, forward trait, servers ...netip.Addr) string {
+	service := func(name string, port uint16, forward trait, check string, servers ...netip.Addr) string {
 		listen := func(a netip.Addr) string { return strconv.Quote(netip.AddrPortFrom(a, port).String()) }
 		real := func(a netip.Addr) string { return fmt.Sprintf("{ address = %q }", a) }
 		return fmt.Sprintf(layoutService,
-			name, l.tomlList(listen, layoutVIP), forward, load, port, l.tomlList(real, servers...))
+			name, l.tomlList(listen, layoutVIP), forward, load, check, l.tomlList(real, servers...))
 	}
 
-	text := service("web", 80, forward, l.serverAddresses()...)
+	text := service("web", 80, forward, `{ type = "http", port = 80, path = "/health" }`, l.serverAddresses()...)
 	if l.hasSNATSource() {
 		text += "snat_source = [" + l.tomlList(quoted, hostIn(innerNetwork, 100)) + "]\n"
 	}
@@ -221,7 +221,7 @@ func (l layout) serviceTables() string {
 		text += "scheduler = \"wrr\"\n"
 	}
 	if l.secondJob() != "" {
-		text += service("second", secondPort, l.secondJob(), l.secondServer())
+		text += service("second", secondPort, l.secondJob(), `{ type = "tcp" }`, l.secondServer())
 	}
 	syncInterface, _ := l.vrrpLink()
 	if l.usesNAT() {
@@ -255,6 +255,12 @@ const statefulForward = `
 // innerInterfaces includes those on which packets for a virtual MAC arrive.
 const innerInterfaces = `{ "eth1", "vr4.100.eth1", "vr6.100.eth1" }`
 
+// gatewayInput trusts the inner network, and stops DR clients if net.ipv4.vs.conntrack is on. haldir warns if the last
+// rule is missing, because the packets that close a balanced connection are invalid to conntrack.
+const gatewayInput = `iifname ` + innerInterfaces + ` accept
+		ct state new tcp dport { 80, 443 } accept
+		tcp flags & (fin | rst) != 0 tcp dport { 80, 443 } accept`
+
 // gatewayForward names interfaces, so a test packet on any other interface gets a different answer than a client's.
 const gatewayForward = `
 	chain forward {
@@ -287,7 +293,7 @@ func (l layout) firewallRules() string {
 	chains := fmt.Sprintf(statefulForward, "")
 	switch {
 	case l.has(asGateway):
-		clientsIn = "iifname " + innerInterfaces + " accept; ct state new tcp dport { 80, 443 } accept"
+		clientsIn = gatewayInput
 		chains = gatewayForward
 	case l.usesNAT():
 		chains = fmt.Sprintf(statefulForward, "iifname != eth0 tcp sport { 80, 443 } accept")
