@@ -112,9 +112,12 @@ func (c *cell) do(step judge.Step, action func()) {
 	c.step = &step
 	c.hurried = false
 	switch {
-	case c.layout.has(jobNodes): // the sync keeps all connections, except the newest if the successor isn't known
-		step.Cost.MovesBreak = c.layout.has(threeEqual)
+	case c.layout.has(jobNodes): // the sync misses the newest connections, unless they go to the successor's server
+		step.Cost.MovesBreak = c.layout.has(threeEqual, mixedServices)
 		step.Cost.MovesKeep = syncedAge
+		if !c.layout.has(threeEqual) {
+			step.Cost.MovesOnly = c.reals[len(c.reals)-1].Name // the second service's server
+		}
 	case !c.lingers():
 		step.Cost.MovesBreak = true
 	}

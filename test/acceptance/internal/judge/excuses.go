@@ -51,10 +51,11 @@ func (r Record) excuseOfStep(i int) excuse {
 }
 
 func (r Record) excusesOfMoves(i int) (all []excuse) {
+	only := r.Steps[i].Cost.MovesOnly
 	for _, at := range r.moves(r.span(i)) {
 		all = append(all, excuse{
 			Period:  Period{From: at - r.Machine.Margin, Until: r.Machine.due(at, 0)},
-			affects: func(string) bool { return true },
+			affects: func(server string) bool { return only == "" || server == only },
 			kept:    r.Steps[i].Cost.MovesKeep,
 		})
 	}

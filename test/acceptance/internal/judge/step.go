@@ -50,6 +50,8 @@ type Cost struct {
 	MovesBreak bool
 	// MovesKeep is the age from which a connection has to survive such a move anyway. If it is zero, none has to.
 	MovesKeep time.Duration
+	// MovesOnly is the only server whose open connections such a move may break. If it's empty, that's every server.
+	MovesOnly string
 }
 
 // Effect is the state to which a step leads, and which lasts until the next one.
