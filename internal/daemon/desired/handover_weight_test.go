@@ -42,6 +42,8 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 	masterFor := func(d time.Duration) Role {
 		return Role{State: vrrp.Master, Since: now.Add(-d), Decided: true}
 	}
+	persistent := pool(own, peer)
+	persistent.Services[0].Persistence = time.Minute
 	tests := []struct {
 		name   string
 		config *config.Config
@@ -93,6 +95,15 @@ func TestDirectorsGetNoNewConnectionsDuringAHandover(t *testing.T) {
 			peers:  []netip.Addr{peer},
 			known:  NodeServers{Successor: []netip.Addr{peer}, PreemptedBy: now.Add(5 * time.Second)},
 			want:   map[netip.Addr]uint32{own: 0, peer: 5},
+			next:   now.Add(5 * time.Second),
+		},
+		{
+			name:   "its persistent clients stay where they are",
+			config: persistent,
+			role:   masterFor(time.Hour),
+			peers:  []netip.Addr{peer},
+			known:  NodeServers{Successor: []netip.Addr{peer}, PreemptedBy: now.Add(5 * time.Second)},
+			want:   map[netip.Addr]uint32{own: 5, peer: 5},
 			next:   now.Add(5 * time.Second),
 		},
 		{

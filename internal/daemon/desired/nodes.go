@@ -72,10 +72,12 @@ func (in *Inputs) mayHaveLoaded(s *config.Service, listen netip.AddrPort, v *con
 // nodes that have its service loaded.
 func (in *Inputs) avoidLoops(dests []ipvsctl.Dest, s *config.Service, listen netip.AddrPort, v *config.VRRP) {
 	// The newest connections may not reach the successor's IPVS in time, but its own server knows them anyway.
-	successor := in.NodeServers[s.Router(listen)].Successor
-	isSuccessor := func(a netip.Addr) bool { return slices.Contains(successor, a) }
-	steers := len(successor) > 0 && s.ServersHaveVIP() && !s.Stateless && !s.LoadAlways
-	if steers && useOnly(dests, isSuccessor) {
+	known := in.NodeServers[s.Router(listen)]
+	isSuccessor := func(a netip.Addr) bool { return slices.Contains(known.Successor, a) }
+	steers := len(known.Successor) > 0 && s.ServersHaveVIP() && !s.Stateless && !s.LoadAlways
+	// A preemption takes several intervals, in which most persistent clients would move to the successor for good.
+	pilesUp := s.Persistence > 0 && !known.PreemptedBy.IsZero()
+	if steers && !pilesUp && useOnly(dests, isSuccessor) {
 		return
 	}
 	if paused := in.mayHaveLoaded(s, listen, v); len(paused) > 0 {
