@@ -282,29 +282,22 @@ func TestFailbackKeepsTheNewestConnections(t *testing.T) {
 	web1.failover()
 	web2.awaitPool(2)
 
-	ctx, stop := context.WithCancel(t.Context())
-	var clients sync.WaitGroup
-	defer clients.Wait()
-	defer stop()
-	for number := range 8 {
-		clients.Go(func() {
-			_ = syncx.Sleep(ctx, time.Duration(number)*250*time.Millisecond)
-			for ctx.Err() == nil {
-				conn, _, err := client.reach("")
-				for i := 0; i < 10 && err == nil; i++ {
-					_ = syncx.Sleep(ctx, 200*time.Millisecond)
-					_, err = askName(conn)
-				}
-				if err != nil {
-					t.Errorf("a connection fails: %v", err)
-					return
-				}
-				_ = conn.Close()
-			}
-		})
+	open := client.hold(sixSources...)
+	web1.Start("haldir failback")
+	web2.awaitPool(1)
+	newest := client.hold(sixTimes[:2]...)
+	if len(newest["web1"]) != 2 {
+		t.Errorf("during the election, new connections go to %v, want the successor's server", newest)
 	}
-	web1.run("haldir failback")
+	open["web1"] = append(open["web1"], newest["web1"]...)
 	web1.awaitPool(2)
+	for server, conns := range open {
+		for _, conn := range conns {
+			if got, err := askName(conn); got != server {
+				t.Errorf("a connection to %s gets %q: %v", server, got, err)
+			}
+		}
+	}
 }
 
 func TestTwoMastersDoNotForwardToEachOther(t *testing.T) {
