@@ -292,6 +292,8 @@ func (l layout) firewallRules() string {
 	clientsIn := "ct state invalid drop; tcp dport { 80, 443 } accept"
 	chains := fmt.Sprintf(statefulForward, "")
 	switch {
+	case l.has(asGateway) && l.secondJob() == jobDR && l.has(jobSNAT): // snat always turns on conntrack
+		chains = gatewayForward
 	case l.has(asGateway):
 		clientsIn = gatewayInput
 		chains = gatewayForward
