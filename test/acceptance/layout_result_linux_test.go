@@ -75,7 +75,7 @@ var footnotes = []footnote{
 	{hasAll(threeEqual, jobSNAT), "Equal snat backups aren't forced to tie, as a second move stalls connections."},
 	{has(threeNodes, threeEqual), "Nobody polls the third node, so its log stands in for its status and metrics."},
 	{hasAll(jobNodes, threeEqual), "With the job nodes, a move to an equal may cut connections under 3 s old."},
-	{hasAll(jobNodes, mixedServices), "With the job nodes, a move may cut the NAT service's connections under 3 s old."},
+	{hasAll(jobNodes, mixedServices), "With the job nodes, a move may cut NAT connections under 3 s old."},
 	{layout.hasFirewall, "The client never reuses a port, because a stale conntrack entry would delay its reset."},
 	{has(viaVMAC), "With vmac, the old master keeps the VIP for another 0.2 s, for packets that are on their way."},
 }
