@@ -248,10 +248,12 @@ func TestUnconfirmedChangeThatCausesAnOutageIsRolledBack(t *testing.T) {
 			p.wantRunning(configText(51, 1))
 			reported := false
 			for _, n := range p.nodes {
-				reported = reported || strings.Contains(n.problems(), "caused an outage")
+				problems := n.problems()
+				reported = reported || (strings.Contains(problems, "caused an outage") &&
+					strings.Contains(problems, "fix that file"))
 			}
 			if !reported {
-				t.Error("no status says why the change was rolled back")
+				t.Error("no status says why the change was rolled back, and what to do")
 			}
 		})
 	}
