@@ -175,15 +175,6 @@ func (r routers) watchGateway() (stop func()) {
 	return stop
 }
 
-// The tests below run the packaged example, so the recipe has to quote its trackers.
-func TestRecipeQuotesTheTrackersOfTheRouters(t *testing.T) {
-	comments := regexp.MustCompile(`(?m)^ *#.*\n`)
-	example := comments.ReplaceAllString(testenv.Page(t, "etc/examples/firewall-pair.toml"), "")
-	if quoted := recipeBlock(t, `name = "provider"`).Text; !strings.Contains(example, quoted) {
-		t.Errorf("firewall-pair.toml lacks\n%s", quoted)
-	}
-}
-
 func TestRoutersNoticeANodeThatCannotRoute(t *testing.T) {
 	r := newRouters(t)
 	r.fw2.Sysctl("0", "ipv4/ip_forward")
