@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/linux/pidfd"
 )
@@ -62,11 +64,14 @@ func (p Process) checker() (healthcheck.Checker, error) {
 // processCheck searches all processes only if one of those that it has found does not match any more.
 type processCheck struct {
 	Process
-	found atomic.Pointer[processes] // nil before the first pass
+	found atomic.Pointer[processes] // nil unless the last check passed
 }
 
 // processes holds the IDs of the AtLeast processes that a check has found. It's a healthcheck.Watch.
-type processes struct{ pids []int }
+type processes struct {
+	pids      []int
+	inSession bool // each of them belongs to a session, so their successors will too
+}
 
 // maxWatched limits the descriptors that one tracker keeps open. Only the regular checks notice that any further
 // processes have exited.
@@ -89,20 +94,29 @@ func (p *processCheck) check(ctx context.Context, _ time.Time, _ healthcheck.Tar
 	if found != nil && !slices.ContainsFunc(found.pids, func(pid int) bool { return !p.matches(pid) }) {
 		return p.running(found)
 	}
-	pids, err := p.search(ctx)
+	// Clients are waiting while we look for a successor, and most of a server's processes are kernel threads.
+	pids, err := p.search(ctx, found != nil && found.inSession)
 	if err != nil {
 		return inconclusive(err)
 	}
 	if len(pids) == p.AtLeast {
-		found = &processes{pids}
+		found = &processes{pids: pids, inSession: p.Root == procRoot && !slices.ContainsFunc(pids, lacksSession)}
 		p.found.Store(found)
 		return p.running(found)
 	}
+	p.found.Store(nil)
 	detail := fmt.Sprintf("%d of %d", len(pids), p.AtLeast)
 	if p.SeesOnlyContainer() {
 		detail += "; " + OnlyContainer
 	}
 	return healthcheck.Result{Outcome: healthcheck.Fail, Reason: ReasonNotRunning, Detail: detail}
+}
+
+// lacksSession reports whether a process belongs to no session, like a kernel thread. Asking is far quicker than
+// reading the process's files.
+func lacksSession(pid int) bool {
+	session, err := unix.Getsid(pid)
+	return err == nil && session == 0
 }
 
 // running returns the result of a check that has found these processes.
@@ -119,11 +133,11 @@ func (p Process) running(found *processes) healthcheck.Result {
 }
 
 // search returns the IDs of up to AtLeast matching processes. It prefers the oldest, which are the least likely to be a
-// server's short-lived children.
+// server's short-lived children. If inSession is true, it skips the processes that belong to no session.
 //
 // A check often runs because a reload has just ended a process, and its successor may be turning into a daemon: the one
 // in our list forks and exits before we look at it. So if there are too few, search looks at any newer processes too.
-func (p Process) search(ctx context.Context) (found []int, err error) {
+func (p Process) search(ctx context.Context, inSession bool) (found []int, err error) {
 	const passes = 3 // a daemon may fork twice
 	seen := make(map[string]bool)
 	started := make(map[int]uint64)
@@ -144,6 +158,9 @@ func (p Process) search(ctx context.Context) (found []int, err error) {
 			}
 			if ctx.Err() != nil {
 				return nil, errors.New("the list of processes could not be read in time")
+			}
+			if inSession && lacksSession(pid) {
+				continue
 			}
 			if at, matches := p.startOfMatch(pid); matches {
 				started[pid] = at

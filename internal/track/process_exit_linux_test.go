@@ -80,7 +80,7 @@ func TestOldestProcessIsTheOneToWatch(t *testing.T) {
 		stat := fmt.Sprintf("%d (smtpd) S%s %d 0", pid, strings.Repeat(" 0", 18), started)
 		testenv.Must(t, os.WriteFile(filepath.Join(root, fmt.Sprint(pid), "stat"), []byte(stat), 0o644))
 	}
-	found, err := Process{Name: "smtpd", AtLeast: 1, Root: root}.search(t.Context())
+	found, err := Process{Name: "smtpd", AtLeast: 1, Root: root}.search(t.Context(), false /* inSession */)
 	if err != nil || len(found) != 1 || found[0] != 30 {
 		t.Errorf("got %v, %v, want process 30", found, err)
 	}
@@ -94,7 +94,7 @@ func TestProcessThatTurnsIntoADaemonIsFound(t *testing.T) {
 	testenv.Must(t, errors.Join(os.Remove(comm), unix.Mkfifo(comm, 0o600)))
 	found := make(chan []int)
 	go func() {
-		pids, _ := Process{Name: "haproxy", AtLeast: 1, Root: root}.search(t.Context())
+		pids, _ := Process{Name: "haproxy", AtLeast: 1, Root: root}.search(t.Context(), false /* inSession */)
 		found <- pids
 	}()
 	reading, err := os.OpenFile(comm, os.O_WRONLY, 0)
@@ -103,5 +103,22 @@ func TestProcessThatTurnsIntoADaemonIsFound(t *testing.T) {
 	testenv.Must(t, errors.Join(os.RemoveAll(filepath.Dir(comm)), reading.Close()))
 	if got := <-found; len(got) != 1 || got[0] != 21 {
 		t.Errorf("got %v, want the child", got)
+	}
+}
+
+// A tracker may name a kernel thread, such as nfsd. Only the search for a program's successor skips those.
+func TestKernelThreadsAreOnlySkippedForASuccessor(t *testing.T) {
+	const name, pid = "kthreadd", 2
+	p := Process{Name: name, AtLeast: 1, Root: procRoot}
+	testenv.Kernel(t, "kthreads", "threads that are visible from here", p.matches(pid))
+	c := &processCheck{Process: p}
+	c.found.Store(&processes{pids: []int{os.Getpid()}, inSession: true}) // doesn't match, as if it had exited
+	for _, want := range []healthcheck.Outcome{healthcheck.Fail, healthcheck.Pass} {
+		if got := c.check(t.Context(), time.Time{}, healthcheck.Target{}); got.Outcome != want {
+			t.Errorf("got %+v, want %v", got, want)
+		}
+	}
+	if c.found.Load().inSession {
+		t.Error("a kernel thread counts as being in a session, so its successor would be skipped")
 	}
 }
