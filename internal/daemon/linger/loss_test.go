@@ -271,3 +271,14 @@ func TestNewDirectorContinuesWhatItFinds(t *testing.T) {
 		p.wantFate(resetNow)
 	})
 }
+
+func TestLastResortSetsNoRulesForItsRival(t *testing.T) {
+	p := pairWithPause(t, 0, shortInterval)
+	name := p.successor.view.Routers[0].Name
+	p.successor.view.Priorities = map[string]track.EffectivePriority{
+		name: priorityWith(track.Factor{Status: track.Down, LastResort: true}),
+	}
+	p.takeOverInSilence()
+	p.pass(time.Second)
+	p.successor.want("with a healthy second master")
+}
