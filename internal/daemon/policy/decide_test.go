@@ -240,9 +240,12 @@ func TestDecide(t *testing.T) {
 		"a second time":     {events{becomesMaster, later(time.Hour), gaveWay, unsureBesideASuccessor}, GiveWay, NoResult},
 		"and no other node": {events{becomesMaster, later(time.Hour), unsureBesideASuccessor, alone}, Stay, NotBackup},
 
-		"a missing port":         {events{noPreempt, becomesMaster, lacksPort, later(time.Minute)}, GiveWay, LacksPort},
-		"where preemption helps": {events{becomesMaster, lacksPort, later(time.Minute)}, Stay, NotBackup},
-		"right after a takeover": {events{noPreempt, becomesMaster, lacksPort}, Stay, NotBackup},
+		"a missing port": {
+			events{noPreempt, lacksPort, becomesMaster, lacksPort, later(time.Minute)}, GiveWay, LacksPort,
+		},
+		"closed on the master":   {events{noPreempt, becomesMaster, lacksPort, later(time.Minute)}, Stay, NotBackup},
+		"where preemption helps": {events{lacksPort, becomesMaster, lacksPort, later(time.Minute)}, Stay, NotBackup},
+		"right after a takeover": {events{noPreempt, lacksPort, becomesMaster, lacksPort}, Stay, NotBackup},
 		"after a forced failback": {
 			events{noPreempt, lacksPort, takeBack, becomesMaster, lacksPort, orderEnds, later(time.Minute)}, Stay, NotBackup,
 		},
