@@ -16,8 +16,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/linux/pidfd"
 )
@@ -100,7 +98,8 @@ func (p *processCheck) check(ctx context.Context, _ time.Time, _ healthcheck.Tar
 		return inconclusive(err)
 	}
 	if len(pids) == p.AtLeast {
-		found = &processes{pids: pids, inSession: p.Root == procRoot && !slices.ContainsFunc(pids, lacksSession)}
+		inSession := p.Root == procRoot && !slices.ContainsFunc(pids, pidfd.LacksSession)
+		found = &processes{pids: pids, inSession: inSession}
 		p.found.Store(found)
 		return p.running(found)
 	}
@@ -110,13 +109,6 @@ func (p *processCheck) check(ctx context.Context, _ time.Time, _ healthcheck.Tar
 		detail += "; " + OnlyContainer
 	}
 	return healthcheck.Result{Outcome: healthcheck.Fail, Reason: ReasonNotRunning, Detail: detail}
-}
-
-// lacksSession reports whether a process belongs to no session, like a kernel thread. Asking is far quicker than
-// reading the process's files.
-func lacksSession(pid int) bool {
-	session, err := unix.Getsid(pid)
-	return err == nil && session == 0
 }
 
 // running returns the result of a check that has found these processes.
@@ -159,7 +151,7 @@ func (p Process) search(ctx context.Context, inSession bool) (found []int, err e
 			if ctx.Err() != nil {
 				return nil, errors.New("the list of processes could not be read in time")
 			}
-			if inSession && lacksSession(pid) {
+			if inSession && pidfd.LacksSession(pid) {
 				continue
 			}
 			if at, matches := p.startOfMatch(pid); matches {

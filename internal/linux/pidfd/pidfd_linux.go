@@ -1,4 +1,4 @@
-// Package pidfd waits for processes that aren't our children.
+// Package pidfd examines and waits for processes that aren't our children.
 package pidfd
 
 import (
@@ -37,4 +37,11 @@ func AwaitExit(ctx context.Context, pid int) error {
 			}
 		}
 	})
+}
+
+// LacksSession reports whether a process belongs to no session, like a kernel thread. Asking is far quicker than
+// reading the process's files.
+func LacksSession(pid int) bool {
+	session, err := unix.Getsid(pid)
+	return err == nil && session == 0
 }
