@@ -92,6 +92,9 @@ func (m *importedRows) rowOf(key ipvsctl.ServiceKey) int {
 func (m *importedRows) byRow(table []ipvsctl.Service) [][]ipvsctl.Service {
 	rows := make([][]ipvsctl.Service, len(m.rows))
 	for _, s := range table {
+		if s.Key.FWMark >= m.config.MarkBase { // only for the programs on a master that's also a real server
+			continue
+		}
 		if s.Scheduler != "sh" && s.Scheduler != "mh" { // the others ignore flags
 			s.Flags = 0
 		}
