@@ -104,6 +104,11 @@ var allowances = []allowance{
 		},
 		hide: hideWeights,
 	},
+	{
+		name: "ops without a scheduler",
+		rows: func(r row) bool { return strings.HasPrefix(r.name, "ops with UDP") },
+		hide: func(s *ipvsctl.Service) { s.Scheduler = "" },
+	},
 	{name: "a reload adds a server", hide: hideAddedServer},
 	{name: lostQuorum},
 	{name: removedServer},
