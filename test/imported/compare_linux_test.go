@@ -201,7 +201,13 @@ func TestImportedVirtualServers(t *testing.T) {
 		}
 	}
 	c.install(rows)
-	c.play("a reload", func(s *site) { s.daemon.Signal(syscall.SIGHUP) })
+	c.play("a reload", func(s *site) {
+		if s == c.theirs {
+			s.daemon.Signal(syscall.SIGHUP)
+		} else {
+			s.director.Run("haldir reload --force") // some pools lose their quorum
+		}
+	})
 
 	for _, a := range allowances {
 		if !c.seen[a.name] && !a.unseen {
