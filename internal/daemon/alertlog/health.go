@@ -207,7 +207,7 @@ func (logger *Logger) trackerLines(v nodeview.View) (lines []line) {
 	return append(lines, logger.anycastTrackerLines(v.Config, states, before)...)
 }
 
-// trackerNews is what there is to say about the trackers of a virtual router, or of its whole sync group.
+// trackerNews holds the failures and state changes of a virtual router's trackers, or of its whole sync group's.
 type trackerNews struct {
 	failures string // the trackers that are down, and why
 	changes  []trackerChange
