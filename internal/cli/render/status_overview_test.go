@@ -195,13 +195,13 @@ func TestOverviewLayouts(t *testing.T) {
 }
 
 // checkWordsStayWhole checks that a terminal never has to break a line itself, which it would do in the middle of a
-// word. The exception is a single word, or a remedy's clause, that's too long for the terminal.
+// word. The exception is a single word, or a remedy's step, that's too long for the terminal.
 func checkWordsStayWhole(t *testing.T, text string) {
 	t.Helper()
 	var remedies []string
 	for line := range strings.Lines(text) {
 		_, remedy := phrase.CutRemedy(line)
-		remedies = append(remedies, slicesx.Map(clauses(remedy), strings.TrimSpace)...)
+		remedies = append(remedies, slicesx.Map(strings.Split(pasteable(remedy), " "), unglued)...)
 	}
 	for width := 20; width <= 120; width++ {
 		fitted := Fit(text, width)

@@ -76,15 +76,15 @@ func glued(text string, commands []string) string {
 
 func unglued(text string) string { return strings.ReplaceAll(text, glue, " ") }
 
-// pasteable marks a remedy so that it only breaks between its clauses. None of its commands can then be broken, at the
-// price of a line that's wider than the terminal if a clause is too long.
+// pasteable marks a remedy so that it only breaks where a shell wouldn't notice, whatever commands it holds: after a
+// semicolon that comes before any quote or comment. The price is a line that's wider than the terminal if a step is.
 func pasteable(remedy string) string {
-	var b strings.Builder
-	for _, clause := range clauses(remedy) {
-		words := strings.TrimLeft(clause, " ")
-		b.WriteString(clause[:indentOf(clause)] + strings.ReplaceAll(words, " ", glue))
+	unquoted, rest := remedy, ""
+	if i := strings.IndexAny(remedy, `'"#\`); i >= 0 {
+		unquoted, rest = remedy[:i], remedy[i:]
 	}
-	return b.String()
+	together := func(text string) string { return strings.ReplaceAll(text, " ", glue) }
+	return strings.ReplaceAll(together(unquoted), ";"+glue, "; ") + together(rest)
 }
 
 // pasteable marks a remedy that has a column of its own, if the text is going to be wrapped.

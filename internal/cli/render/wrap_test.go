@@ -37,10 +37,14 @@ func TestFitBreaksNoCommandAndLosesNoWord(t *testing.T) {
 		"ip address del 2001:db8:: dev eth0",
 		"echo 'options ip_vs conn_tab_bits=20' > /etc/modprobe.d/ip_vs.conf",
 		"ip address del 192.0.2.100/24 dev eth0",
+		"scp /etc/haldir/pair.key lvs2: && ssh lvs2 install -m 600 pair.key /etc/haldir",
+		"ip link set eth0 arp on # and in the network configuration; reboot only in maintenance",
+		`haldir maintenance on --reason "new disk; new kernel"`,
+		`find /etc/haldir -name x -exec rm {} \; -print`,
 	}
 	for _, command := range commands {
 		const problem = "haldir is running, but something is wrong."
-		remedy := "if that is the cause, and only then, run " + command
+		remedy := "look at it; run " + command
 		for width := 20; width < 140; width++ {
 			p := Paint{Width: width}
 			texts := []string{
