@@ -56,7 +56,7 @@ func (c *cell) peakAtProxies() {
 	defer leave()
 
 	cost := judge.Cost{Delay: visit}
-	during, after := c.on(c.master), c.on(c.master)
+	during, after := c.on(c.master).but(judge.Impaired), c.on(c.master)
 	if c.movesInAPeak() {
 		cost.MovesBreak = true
 		during = c.onEither().withDetour(0, 3).within(peakSettles).but(judge.Impaired)
