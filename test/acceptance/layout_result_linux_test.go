@@ -69,6 +69,8 @@ type footnote struct {
 var footnotes = []footnote{
 	{func(layout) bool { return true }, "While the port is closed, the VIP stays where it is and no client connects."},
 	{func(layout) bool { return true }, "Connections last 10 s at most, so none outlasts a linger."},
+	{func(l layout) bool { return !l.has(jobProxy) }, "wlc still counts a crashed server's connections, " +
+		"so the others get more before it returns."},
 	{doubtsClosedPort, "If a proxy's port is closed on the VIP but open on an address in also, the status only warns."},
 	{ignoresClosedPort, "The status ignores a proxy's closed port on a VIP that's in also, so the story doesn't close it."},
 	{has(threeEqual), "Two equal backups may both take the VIP until they hear each other's first advert."},

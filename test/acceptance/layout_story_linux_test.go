@@ -90,7 +90,7 @@ func (c *cell) loseServer() {
 		return
 	}
 	c.serverFails("a real server dies", c.afterDeath(), c.victim().server.Kill)
-	c.serverReturns("it starts", c.victim().startServer)
+	c.serverReturns("it starts", c.startDeadServer)
 }
 
 // dropAdverts makes the switches drop all adverts for a number of milliseconds.
