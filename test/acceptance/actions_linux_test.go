@@ -109,7 +109,7 @@ func (c *cell) drill() {
 func (c *cell) startDeadServer() {
 	const further = 8
 	if c.drainsFailed() {
-		for _, address := range slices.Repeat(c.inEachFamily(c.service.Addr()), further) {
+		for _, address := range slices.Repeat(c.inServedFamilies(c.service.Addr()), further) {
 			service := netip.AddrPortFrom(address, c.service.Port())
 			conn, err := c.outside.Dial(net.Dialer{Timeout: dialTimeout}, "tcp", service.String())
 			testenv.Must(c, err)
