@@ -174,6 +174,7 @@ func (tb *table) playInGuest(places []place, files guest.Files, tests guest.Step
 		CPUs:             1,
 		CoarseTimers:     true,
 		InstructionClock: true,
+		DoubleSpeed:      places[0].recipe.layout.generated(), // a move keeps the largest layouts busy for seconds
 		Files:            files,
 		Env:              guestVersions.environment(),
 		BootTimeout:      cellTimeout, // a busy machine must not fail these rows

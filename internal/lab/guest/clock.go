@@ -14,7 +14,7 @@ type clock struct {
 
 func (o Options) clock() clock {
 	if o.InstructionClock {
-		return instructionClock()
+		return instructionClock(o.DoubleSpeed)
 	}
 	return hostClock()
 }
@@ -30,9 +30,13 @@ func hostClock() clock {
 
 // instructionClock counts 4 ns for each instruction, which is less than a tenth of the speed of a real processor. The
 // real-time clock keeps the time of the host, because it has to wake a suspended VM, which executes nothing.
-func instructionClock() clock {
+func instructionClock(doubleSpeed bool) clock {
+	shift := "2" // an instruction takes 2^shift ns
+	if doubleSpeed {
+		shift = "1"
+	}
 	return clock{
-		qemuFlags: []string{"-accel", "tcg,thread=single", "-icount", "shift=2,sleep=off"},
+		qemuFlags: []string{"-accel", "tcg,thread=single", "-icount", "shift=" + shift + ",sleep=off"},
 		tscKHz:    1_000_000, // QEMU counts the nanoseconds of the VM
 	}
 }

@@ -38,6 +38,8 @@ type Options struct {
 	// InstructionClock advances the VM's time by the instructions that it executes, and skips the time in which it is
 	// idle. Its programs then cannot notice that the host is slow, busy or paused. It needs CPUs to be 1.
 	InstructionClock bool
+	// DoubleSpeed halves the time that InstructionClock counts for an instruction, for a VM that plays many hosts.
+	DoubleSpeed bool
 	// NoMemoryCgroup saves the kernel from accounting for every page. systemd then can't notice OOM kills.
 	NoMemoryCgroup bool
 
