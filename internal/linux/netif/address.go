@@ -111,6 +111,8 @@ type addressKernel interface {
 	await(ctx context.Context, link Link, address netip.Addr)
 	// remove returns syscall.EADDRNOTAVAIL if the address does not exist.
 	remove(held heldAddress) error
+	// removeNetworkRoute removes the route that the kernel added for an IPv6 address with our metric, if it still exists.
+	removeNetworkRoute(held heldAddress) error
 	// promote makes the kernel keep secondary addresses when their primary address is removed from the interface. The
 	// setting lasts until undo is called. After a crash it stays enabled, which is harmless.
 	promote(ifname string) (undo func() error, err error)

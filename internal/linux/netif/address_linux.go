@@ -2,11 +2,14 @@ package netif
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"sync/atomic"
 
+	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
@@ -135,6 +138,16 @@ func (h host) add(link Link, prefix netip.Prefix, attrs Attributes, tag addressT
 
 func (h host) remove(held heldAddress) error {
 	return h.change(unix.RTM_DELADDR, 0, addressBody(held.index, held.Prefix))
+}
+
+func (host) removeNetworkRoute(held heldAddress) error {
+	err := netlink.RouteDel(&netlink.Route{
+		LinkIndex: held.index,
+		Dst:       &net.IPNet{IP: held.Prefix.Masked().Addr().AsSlice(), Mask: net.CIDRMask(held.Prefix.Bits(), 128)},
+		Protocol:  unix.RTPROT_KERNEL,
+		Priority:  int(binary.NativeEndian.Uint32(ourMetric)),
+	})
+	return ignoreGone(err, unix.ESRCH)
 }
 
 func (host) promote(ifname string) (func() error, error) {

@@ -110,6 +110,34 @@ func TestKernelAddressWithOurMetricIsOurs(t *testing.T) {
 	}
 }
 
+// Before Linux 5.18, an IPv6 VIP gets a route with our metric, which the kernel doesn't always remove with it.
+func TestKernelIPv6RouteLastsAsLongAsAVIPNeedsIt(t *testing.T) {
+	link, _ := newVeth(t, "eth0", "eth0p")
+	addForeign(t, link, "2001:db8::1/64")
+	routes := func() (all []string) {
+		list, err := netlink.RouteList(link, netlink.FAMILY_V6)
+		must(t, err)
+		for _, r := range list {
+			if r.Dst != nil && r.Dst.IP.IsGlobalUnicast() {
+				all = append(all, fmt.Sprint(r.Dst, " metric ", r.Priority))
+			}
+		}
+		return all
+	}
+	before := routes()
+	mustApply(t, address("eth0", "2001:db8::8/64"), address("eth0", "2001:db8:1::8/64"))
+	asMaster := routes()
+
+	mustApply(t, address("eth0", "2001:db8::9/64"), address("eth0", "2001:db8:1::9/64"))
+	if diff := cmp.Diff(asMaster, routes()); diff != "" {
+		t.Errorf("routes with other VIPs in the same networks (-before +after):\n%s", diff)
+	}
+	mustApply(t)
+	if diff := cmp.Diff(before, routes()); diff != "" {
+		t.Errorf("routes without a VIP (-before +after):\n%s", diff)
+	}
+}
+
 // The kernel reports every change of an address. After the second reconcile it must report only
 // the address that the test then adds.
 func TestKernelSecondReconcileChangesNothing(t *testing.T) {

@@ -131,6 +131,8 @@ func (k *fakeKernel) remove(held heldAddress) error {
 	return nil
 }
 
+func (k *fakeKernel) removeNetworkRoute(heldAddress) error { return nil }
+
 func (k *fakeKernel) promote(string) (func() error, error) {
 	if k.noPromote {
 		return nil, fmt.Errorf("switching: %w", syscall.EROFS)

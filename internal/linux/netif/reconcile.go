@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net/netip"
 	"slices"
 	"syscall"
 	"time"
@@ -59,6 +60,8 @@ type Change struct {
 	failed         map[Address]*ChangeError
 	reordered      []Address
 	orderErr       error
+	// routed has an entry for each network from which this Change has removed an IPv6 address with our metric.
+	routed map[linkNetwork]heldAddress
 }
 
 // Begin plans the change.
@@ -67,6 +70,7 @@ func (a *Addresses) Begin(ctx context.Context, desired []Address) (*Change, erro
 		addresses: a,
 		desired:   desired,
 		failed:    map[Address]*ChangeError{},
+		routed:    map[linkNetwork]heldAddress{},
 		table:     a.last,
 		readAt:    a.lastAt,
 		reused:    time.Since(a.lastAt) < maxReadingAge,
@@ -138,6 +142,7 @@ func (c *Change) Finish(ctx context.Context) (AddressResult, error) {
 		}
 		round++
 	}
+	c.removeNetworkRoutes()
 	if err := c.restoreOrder(ctx); err != nil {
 		return c.result(), err
 	}
@@ -210,8 +215,34 @@ func (c *Change) Remove(ctx context.Context) error {
 			continue
 		}
 		c.removed = append(c.removed, held.Address)
+		if held.byMetric && held.Prefix.Addr().Is6() {
+			c.routed[networkOf(held)] = held
+		}
 	}
 	return nil
+}
+
+// linkNetwork is a network on the interface with this index.
+type linkNetwork struct {
+	index  int
+	prefix netip.Prefix
+}
+
+func networkOf(held heldAddress) linkNetwork { return linkNetwork{held.index, held.Prefix.Masked()} }
+
+// removeNetworkRoutes removes the IPv6 routes with our metric that no address needs any more. The kernel keeps such a
+// route as long as the interface has any address in that network, although the host's own has a separate route.
+func (c *Change) removeNetworkRoutes() {
+	for _, held := range c.table.held {
+		if held.byMetric {
+			delete(c.routed, networkOf(held))
+		}
+	}
+	for _, held := range c.routed {
+		if err := c.addresses.kernel.removeNetworkRoute(held); err != nil {
+			c.fail(Removing, held.Address, fmt.Errorf("the route to its network: %w", err))
+		}
+	}
 }
 
 // removeOne removes an address. The kernel would remove its secondary addresses too, so removeOne preserves the ones
