@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/BurntSushi/toml"
+
 	"github.com/haldir-lb/haldir/internal/lab/traffic"
 )
 
@@ -55,7 +57,9 @@ func (s Spec) Configuration() string {
 	fmt.Fprintf(&b, "priority  = { %s }\n", strings.Join(priorities, ", "))
 	fmt.Fprintf(&b, "interval  = %q\n", s.Lab.Interval)
 	fmt.Fprintf(&b, "preempt   = %v\n", s.Lab.Preempt)
-	fmt.Fprintf(&b, "linger    = %q\n", s.Lab.Linger)
+	if !s.extraSets("linger") {
+		fmt.Fprintf(&b, "linger    = %q\n", s.Lab.Linger)
+	}
 	if s.Lab.MaxPause > 0 {
 		fmt.Fprintf(&b, "max_pause = %q\n", s.Lab.MaxPause)
 	}
@@ -85,6 +89,12 @@ func (s Spec) Configuration() string {
 		b.WriteString("\n" + withFinalNewline(s.Lab.Extra))
 	}
 	return b.String()
+}
+
+// extraSets reports whether Lab.Extra sets a key before its first table. It leaves syntax errors for haldir to report.
+func (s Spec) extraSets(key string) bool {
+	keys, err := toml.Decode(s.Lab.Extra, new(map[string]any))
+	return err == nil && keys.IsDefined(key)
 }
 
 func withFinalNewline(text string) string { return strings.TrimSuffix(text, "\n") + "\n" }

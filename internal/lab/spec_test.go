@@ -234,6 +234,17 @@ func TestExtraConfigurationIsAppended(t *testing.T) {
 	}
 }
 
+func TestExtraConfigurationCanSetLinger(t *testing.T) {
+	for extra, want := range map[string]string{`linger = "30s"`: `linger = "30s"`, "# no linger": `linger    = "0s"`} {
+		spec := DefaultSpec(ForwardNone)
+		spec.Lab.Extra = extra
+		got := spec.Configuration()
+		if strings.Count(got, "\nlinger ") != 1 || !strings.Contains(got, want) {
+			t.Errorf("with %q, want only %q:\n%s", extra, want, got)
+		}
+	}
+}
+
 func TestAddressesAndStationsAreDistinct(t *testing.T) {
 	spec := DefaultSpec(ForwardNAT)
 	spec.Lab.Directors = 8
