@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"sync/atomic"
 
@@ -143,7 +142,7 @@ func (h host) remove(held heldAddress) error {
 func (host) removeNetworkRoute(held heldAddress) error {
 	err := netlink.RouteDel(&netlink.Route{
 		LinkIndex: held.index,
-		Dst:       &net.IPNet{IP: held.Prefix.Masked().Addr().AsSlice(), Mask: net.CIDRMask(held.Prefix.Bits(), 128)},
+		Dst:       kernelPrefix(held.Prefix.Masked()),
 		Protocol:  unix.RTPROT_KERNEL,
 		Priority:  int(binary.NativeEndian.Uint32(ourMetric)),
 	})
