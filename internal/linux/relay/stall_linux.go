@@ -34,7 +34,7 @@ const (
 // are in seen. A retransmitted one is also in repeated and, until stallTimeout has passed, in recent.
 func (f family) segmentSets() (seen, repeated, recent nft.Set) {
 	port := nftables.TypeInetService
-	key := nftables.MustConcatSetType(f.address, port, f.address, port, nftables.TypeClassID)
+	key := nftables.MustConcatSetType(f.address, port, f.address, port, nftables.TypeMark)
 	return nft.Set{Name: "seen" + f.version, Key: key, Capacity: maxSeen, Timeout: seenTimeout},
 		nft.Set{Name: "repeated" + f.version, Key: key, Capacity: maxStalled, Timeout: repeatedTimeout},
 		nft.Set{Name: "recent" + f.version, Key: key, Capacity: maxStalled, Timeout: stallTimeout}
@@ -96,17 +96,18 @@ func (p passage) passRules(watch string) []nft.Rule {
 // watchRules returns the rules that find stalled connections:
 //
 //	tcp flags & (fin|psh) == 0 ip length <= 80 return
-//	meta priority set tcp sequence
-//	SEGMENT @repeated SEGMENT != @recent add @stalled { CONNECTION } meta priority set 0 return
-//	SEGMENT @seen add @recent { SEGMENT } add @repeated { SEGMENT } meta priority set 0 MARK SEND SEND return
+//	meta mark set tcp sequence
+//	SEGMENT @repeated SEGMENT != @recent add @stalled { CONNECTION } meta mark set 0 return
+//	SEGMENT @seen add @recent { SEGMENT } add @repeated { SEGMENT } meta mark set 0 MARK SEND SEND return
 //	add @seen { SEGMENT }
-//	meta priority set 0
+//	meta mark set 0
 //
 // The first rule skips plain ACKs, keepalives and window probes, which also repeat on a healthy connection. A
 // retransmission gets two extra copies, so that random packet loss is very unlikely to look like a stall.
 //
-// The sequence number takes a detour through the packet's priority because nftables has no type for it. With "tcp
-// sequence" in a set's key, the nft command couldn't load a ruleset that was saved during a linger.
+// The sequence number takes a detour through the firewall mark, because the nft command must be able to load a ruleset
+// that was saved during a linger. It has no type for "tcp sequence" in a set's key, and version 1.1 refuses to store it
+// in any other field. Losing the mark is harmless: the segment is about to be dropped, or its connection is given up.
 func (p passage) watchRules() []nft.Rule {
 	const finOrPush = 0x01 | 0x08
 	hasNoData := []expr.Any{
@@ -116,11 +117,11 @@ func (p passage) watchRules() []nft.Rule {
 		load(1, expr.PayloadBaseNetworkHeader, p.family.lengthAt, 2),
 		&expr.Cmp{Op: expr.CmpOpLte, Register: 1, Data: be16(p.family.headerInLength + longestTCPHeader)},
 	}
-	setPriority := &expr.Meta{Key: expr.MetaKeyPRIORITY, SourceRegister: true, Register: 1}
-	noteSequence := []expr.Any{load(1, expr.PayloadBaseTransportHeader, sequenceAt, 4), setPriority}
-	clearNote := []expr.Any{&expr.Immediate{Register: 1, Data: binary.NativeEndian.AppendUint32(nil, 0)}, setPriority}
+	setMark := &expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1}
+	noteSequence := []expr.Any{load(1, expr.PayloadBaseTransportHeader, sequenceAt, 4), setMark}
+	clearNote := []expr.Any{&expr.Immediate{Register: 1, Data: binary.NativeEndian.AppendUint32(nil, 0)}, setMark}
 	afterKey := register(2 * p.family.endpointWords())
-	segment := append(p.loadKey(), &expr.Meta{Key: expr.MetaKeyPRIORITY, Register: afterKey})
+	segment := append(p.loadKey(), &expr.Meta{Key: expr.MetaKeyMARK, Register: afterKey})
 
 	seen, repeated, recent := p.family.segmentSets()
 	overdue := slices.Concat(segment, in(repeated.Name), segment, notIn(recent.Name))
