@@ -17,7 +17,7 @@ import (
 const TableName = "haldir"
 
 const (
-	chainName     = "mark"
+	chainName     = "arriving" // "mark" is a keyword of the nft command
 	ownChainName  = "own"
 	loopbackIndex = 1 // in every network namespace
 )
@@ -127,14 +127,14 @@ func unmarkedToSelf() nft.Rule {
 
 // expressions returns the rule: protocol P, daddr @set, th dport FROM-TO, counter, meta mark set N.
 func (f family) expressions(r Rule) nft.Rule {
+	port := binaryutil.BigEndian.PutUint16
 	return []expr.Any{
 		f.protocol,
 		nft.Equals([]byte{r.Protocol}),
 		f.address,
 		&expr.Lookup{SourceRegister: 1, SetName: r.setName()},
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: destinationPortAt, Len: 2},
-		&expr.Cmp{Op: expr.CmpOpGte, Register: 1, Data: binaryutil.BigEndian.PutUint16(r.FromPort)},
-		&expr.Cmp{Op: expr.CmpOpLte, Register: 1, Data: binaryutil.BigEndian.PutUint16(r.ToPort)},
+		nft.CompareRange(expr.CmpOpEq, port(r.FromPort), port(r.ToPort)),
 		&expr.Counter{},
 		&expr.Immediate{Register: 1, Data: binaryutil.NativeEndian.PutUint32(r.Mark)},
 		&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1},

@@ -50,7 +50,7 @@ var web = relay.Ports{{Protocol: unix.IPPROTO_TCP, From: 80, To: 80}}
 var owners = map[string]owner{
 	"marks": ownerOf(onlyError(fwmark.Set), func(a netip.Addr) fwmark.Rule {
 		spans := []fwmark.Span{{From: a, To: a}}
-		return fwmark.Rule{Mark: 1, Protocol: unix.IPPROTO_TCP, FromPort: 80, ToPort: 81, Addresses: spans}
+		return fwmark.Rule{Mark: 1, Protocol: unix.IPPROTO_TCP, FromPort: 80, ToPort: 80, Addresses: spans}
 	}),
 	"snat": ownerOf(onlyError(snat.Set), func(a netip.Addr) snat.Rule {
 		ports := snat.Ports{From: 80, To: 80}
@@ -113,13 +113,8 @@ func TestEachOwnerRepairsItsTables(t *testing.T) {
 				t.Errorf("the second call changes the tables:\n%s", intact)
 			}
 			for damage, script := range damages {
-				// Only the marks have a constant set. Their chain is named by a keyword, which nft does not accept.
-				impossible := "SET"
-				if name == "marks" {
-					impossible = "CHAIN"
-				}
-				if strings.Contains(script, impossible) {
-					continue
+				if strings.Contains(script, "SET") && name != "marks" {
+					continue // only the marks have a constant set
 				}
 				k.nft(forEachTable(intact, script))
 				k.set(set, addresses)
@@ -131,6 +126,18 @@ func TestEachOwnerRepairsItsTables(t *testing.T) {
 			if left := k.nft("list ruleset"); left != "" {
 				t.Errorf("rules are left:\n%s", left)
 			}
+		})
+	}
+}
+
+// People save their firewall with "nft list ruleset". If one of our lines didn't load, neither would the firewall.
+func TestASavedRulesetLoads(t *testing.T) {
+	testenv.Root(t)
+	for name, set := range owners {
+		t.Run(name, func(t *testing.T) {
+			k := kernel{T: t, ns: testenv.NewNetns(t), program: testenv.Tool(t, "nft")}
+			k.set(set, addresses)
+			k.nft("flush ruleset\n" + k.nft("list ruleset"))
 		})
 	}
 }

@@ -27,7 +27,7 @@ func TestOldMasterCountsOnlyTheSegmentsThatItAccepts(t *testing.T) {
 			tcp dport 80 dnat to 192.0.2.1; }; }`)
 	}
 	filterPort := func(s *segment) {
-		s.run(s.client, "nft", `table netdev port { chain c { type filter hook ingress device port2 priority 0;
+		s.run(s.client, "nft", `table netdev lossy { chain c { type filter hook ingress device port2 priority 0;
 			ip saddr 192.0.2.9 drop; }; }`)
 	}
 	tests := map[string]struct {

@@ -5,6 +5,8 @@ import (
 
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/haldir-lb/haldir/internal/linux/nft"
 )
 
 func be16(n uint16) []byte { return binary.BigEndian.AppendUint16(nil, n) }
@@ -52,7 +54,7 @@ func fromPorts(r PortRange) []expr.Any { return ports(sourcePortAt, r) }
 func ports(offset uint32, r PortRange) []expr.Any {
 	return []expr.Any{
 		load(1, expr.PayloadBaseTransportHeader, offset, 2),
-		&expr.Range{Op: expr.CmpOpEq, Register: 1, FromData: be16(r.From), ToData: be16(r.To)},
+		nft.CompareRange(expr.CmpOpEq, be16(r.From), be16(r.To)),
 	}
 }
 

@@ -43,7 +43,7 @@ func (s *segment) tally(r Relay) (tally Tally) {
 
 // dropReplies makes the switch drop what the first server sends on one connection.
 func (s *segment) dropReplies(conn net.Conn) {
-	s.run(s.client, "nft", fmt.Sprintf(`table netdev port { chain c { type filter hook ingress device port1 priority 0;
+	s.run(s.client, "nft", fmt.Sprintf(`table netdev lossy { chain c { type filter hook ingress device port1 priority 0;
 		tcp dport %d drop; }; }`, conn.LocalAddr().(*net.TCPAddr).Port))
 }
 
