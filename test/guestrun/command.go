@@ -139,6 +139,7 @@ func (c *command) flags() *flag.FlagSet {
 	flags.IntVar(&o.CPUs, "cpus", 0, "`number` of CPUs of the guest (default 2)")
 	flags.BoolVar(&o.InstructionClock, "instruction-clock", false,
 		"advance the guest's time by 4 ns for each instruction; needs -cpus 1")
+	flags.BoolVar(&o.DoubleSpeed, "double-speed", false, "with -instruction-clock, count 2 ns for each instruction")
 	flags.DurationVar(&o.Timeout, "timeout", 10*time.Minute,
 		"end the program, or the tests of a package, after this time; 0 means no limit")
 	flags.BoolVar(&c.prepare, "prepare", false,

@@ -199,10 +199,7 @@ type step struct {
 // measure runs the steps in order, several times, and records the lowest cost of each. The last step must leave the
 // site ready for the first.
 func (s *site) measure(steps ...step) {
-	rounds := 3
-	if testenv.InGuest() {
-		rounds = 1
-	}
+	const rounds = 3
 	costs := make([]cost, len(steps))
 	for round := range rounds {
 		for i, step := range steps {
