@@ -64,6 +64,30 @@ func (l *memoryLink) message() peermsg.Message {
 	return heard[0].Message
 }
 
+func TestEachTurnOfTheLoopReadsOneWholeMessage(t *testing.T) {
+	d := newIdleDirector(t, configtest.Pair("lvs1"), Options{Peers: &memoryLink{}})
+	m := peermsg.Message{RunID: "other", Node: "lvs2"}
+	for i := range 100 {
+		m.Routers = append(m.Routers, peermsg.Router{Name: fmt.Sprint("r", i), State: vrrpstate.Backup})
+	}
+	const messages = 2
+	for m.Seq = 1; m.Seq <= messages; m.Seq++ {
+		parts, err := peermsg.Encode(m)
+		if err != nil || len(parts) < 3 {
+			t.Fatalf("the message has %d parts, error %v", len(parts), err)
+		}
+		for _, part := range parts {
+			d.peerTable.enqueue(peermsg.Datagram{From: netip.MustParseAddr("192.0.2.2"), Payload: part})
+		}
+	}
+	for m.Seq = 1; m.Seq <= messages; m.Seq++ {
+		d.handleDatagrams(<-d.peerTable.received)
+		if heard, _ := d.peerTable.Peers(time.Now()); len(heard) != 1 || heard[0].Seq != m.Seq {
+			t.Fatalf("turn %d heard %v", m.Seq, heard)
+		}
+	}
+}
+
 func TestADirectorTellsWhatItHasJudgesAndHeard(t *testing.T) {
 	link := &memoryLink{}
 	d := newIdleDirector(t, configtest.Pair("lvs1"), Options{Release: "v1", Peers: link})
