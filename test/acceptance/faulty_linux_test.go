@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/lab/guest"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -52,18 +53,48 @@ func TestFaultyProgramsFailTheirCells(t *testing.T) {
 		p := place{recipe: quickStart, column: pick(t, columns, f.column, column.String)[0]}
 		wrapper := f.wrap(t, haldir)
 		running.Go(func() {
-			record, err := playOnce(t.Context(), programs{current: wrapper}, processors[i%len(processors)], p)
+			err := f.find(func() (judge.Record, error) {
+				return playOnce(t.Context(), programs{current: wrapper}, processors[i%len(processors)], p)
+			})
 			if err != nil {
 				t.Errorf("%q: %v", f.script, err)
-				return
-			}
-			if breaches := record.Breaches(); !slices.ContainsFunc(breaches, f.causes) {
-				t.Errorf("%q: no breach of rule %d with %q%s\n%s",
-					f.script, f.rule, f.breach, firstOfEachRule(breaches), record.Timeline())
 			}
 		})
 	}
 	running.Wait()
+}
+
+// find plays a cell, and returns an error unless the judge finds the fault. Stalls of the machine extend the judge's
+// deadlines and can hide a slow program, so a stalled cell is played again.
+func (f fault) find(play func() (judge.Record, error)) error {
+	for attempt := 1; ; attempt++ {
+		r, err := play()
+		if err != nil {
+			return err
+		}
+		breaches := r.Breaches()
+		if slices.ContainsFunc(breaches, f.causes) {
+			return nil
+		}
+		if attempt == attempts || !r.Machine.StalledIn(r.Watched) {
+			return fmt.Errorf("no breach of rule %d with %q%s\n%s",
+				f.rule, f.breach, firstOfEachRule(breaches), r.Timeline())
+		}
+	}
+}
+
+func TestMissedFaultIsOnlyPlayedAgainAfterAStall(t *testing.T) {
+	for stall, want := range map[time.Duration]int{100 * time.Millisecond: 1, time.Second: attempts} {
+		played := 0
+		err := faults[0].find(func() (judge.Record, error) {
+			played++
+			machine := judge.Machine{Stalls: []judge.Period{{Until: stall}}, Tolerance: 200 * time.Millisecond}
+			return judge.Record{Machine: machine, Watched: judge.Period{Until: time.Minute}}, nil
+		})
+		if err == nil || played != want {
+			t.Errorf("after a stall of %v: %d plays and the error %v, want %d and an error", stall, played, err, want)
+		}
+	}
 }
 
 // wrap returns the path of a script that is haldir with the fault.

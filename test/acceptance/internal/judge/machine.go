@@ -29,7 +29,11 @@ const reaction = time.Second
 
 // explains reports whether the machine has stalled for too long during a breach, or just before it.
 func (m Machine) explains(b Breach) bool {
-	p := Period{From: b.From - reaction, Until: b.Until}
+	return m.StalledIn(Period{From: b.From - reaction, Until: b.Until})
+}
+
+// StalledIn reports whether the stalls that overlap p add up to more than the Tolerance.
+func (m Machine) StalledIn(p Period) bool {
 	var stalled time.Duration
 	for _, s := range m.Stalls {
 		if s.overlaps(p) {
