@@ -51,7 +51,7 @@ jobs:
     timeout-minutes: 40
     # The tests install Debian's packages, need root for network namespaces, and load modules of the runner's kernel.
     container:
-      image: ${{ matrix.image || 'golang:1.26-bookworm' }}
+      image: ${{ matrix.image || 'golang:1.27-bookworm' }}
       options: --privileged --init
       volumes:
         - /lib/modules:/lib/modules:ro
