@@ -142,7 +142,7 @@ func TestAnnouncerSurvivesItsInterface(t *testing.T) {
 	})
 	for life := range 2 {
 		address := net.HardwareAddr{2, 0, 0, 0, 7, byte(life)}
-		pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth7", HardwareAddr: address}, PeerName: "eth7p"}
+		pair := &netlink.Veth{Name: "eth7", HardwareAddr: address, PeerName: "eth7p"}
 		must(t, netlink.LinkAdd(pair))
 		peer, err := netlink.LinkByName("eth7p")
 		must(t, err)
@@ -209,7 +209,7 @@ func TestPortOfARenamedInterfaceIsNotCurrent(t *testing.T) {
 	testenv.Root(t)
 	address := net.HardwareAddr{2, 0, 0, 0, 7, 7}
 	newPair := func() netlink.Link {
-		pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth7", HardwareAddr: address}, PeerName: "eth7p"}
+		pair := &netlink.Veth{Name: "eth7", HardwareAddr: address, PeerName: "eth7p"}
 		must(t, netlink.LinkAdd(pair))
 		t.Cleanup(func() { _ = netlink.LinkDel(pair) })
 		return pair

@@ -38,7 +38,7 @@ type host struct {
 func newLAN(t *testing.T) *lan {
 	t.Helper()
 	testenv.Root(t)
-	link := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}}
+	link := &netlink.Bridge{Name: "br0"}
 	must(t, netlink.LinkAdd(link))
 	t.Cleanup(func() { _ = netlink.LinkDel(link) })
 	must(t, netlink.LinkSetUp(link))

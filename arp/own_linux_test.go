@@ -67,7 +67,7 @@ func TestAnswerOfOwnInterfaceIsNoOtherHost(t *testing.T) {
 
 	// Two masters have the same virtual MAC address.
 	virtual := net.HardwareAddr{0, 0, 0x5e, 0, 1, 51}
-	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "virtual", HardwareAddr: virtual}, PeerName: "unused"}
+	pair := &netlink.Veth{Name: "virtual", HardwareAddr: virtual, PeerName: "unused"}
 	must(t, netlink.LinkAdd(pair))
 	t.Cleanup(func() { _ = netlink.LinkDel(pair) })
 	other.ns.Do(t, func() {

@@ -115,7 +115,7 @@ func TestManyInterfacesShareTheirSockets(t *testing.T) {
 
 	// A shared socket doesn't fail when one of its interfaces is deleted.
 	last := fmt.Sprint("v", links-1)
-	m.host.Do(t, func() { must(t, netlink.LinkDel(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: last}})) })
+	m.host.Do(t, func() { must(t, netlink.LinkDel(&netlink.Veth{Name: last})) })
 	m.connect(last)
 	m.announcer.Renew(last, nil)
 	testenv.Await(t, "the end of Claims", func() bool { return len(ended[links-1]) > 0 })

@@ -97,12 +97,12 @@ func TestGRPCAnswers(t *testing.T) {
 
 func TestGRPCSurvivesHostileServers(t *testing.T) {
 	testHostileServers(t, GRPC{})
-	testHostileServers(t, GRPCS{TLS: TLS{SkipVerify: true}})
+	testHostileServers(t, GRPCS{SkipVerify: true})
 }
 
 func TestGRPCOverTLS(t *testing.T) {
 	address, ca := serveHTTPS(t, withHTTP2, replies(serving, "0"))
-	expect(t, GRPCS{TLS: TLS{CA: ca}}, address, Pass, ReasonAnswered, "SERVING")
+	expect(t, GRPCS{CA: ca}, address, Pass, ReasonAnswered, "SERVING")
 	expect(t, GRPCS{}, address, Fail, ReasonCertificate, "")
 }
 

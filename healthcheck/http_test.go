@@ -319,9 +319,9 @@ func TestHTTPRefusesOptionsThatCannotWork(t *testing.T) {
 		{HTTP{Headers: map[string]string{"content-length": "5"}}, "set by the check"},
 		{HTTP{Expect: HTTPExpect{BodyRegexp: "("}}, "body_regexp"},
 		{HTTP{Method: "HEAD", Expect: HTTPExpect{Body: "x"}}, "no body"},
-		{HTTPS{TLS: TLS{MinVersion: "1.4"}}, "min_version"},
-		{HTTPS{TLS: TLS{CA: "ca.pem"}}, "absolute"},
-		{HTTPS{TLS: TLS{CA: "/ca.pem", SkipVerify: true}}, "skip_verify"},
+		{HTTPS{MinVersion: "1.4"}, "min_version"},
+		{HTTPS{CA: "ca.pem"}, "absolute"},
+		{HTTPS{CA: "/ca.pem", SkipVerify: true}, "skip_verify"},
 	}
 	for _, tt := range tests {
 		_, err := tt.spec.checker()
@@ -367,7 +367,7 @@ func TestHTTPSUsesConfiguredHTTPVersion(t *testing.T) {
 		fmt.Fprint(w, "well")
 	})
 	for _, http2 := range []bool{false, true} {
-		spec := HTTPS{TLS: TLS{CA: ca}, HTTP2: http2}
+		spec := HTTPS{CA: ca, HTTP2: http2}
 		spec.Host = "example.com" // it is in httptest's certificate
 		spec.Expect.Body = "well"
 		expect(t, spec, address, Pass, ReasonAnswered, "status 200")
@@ -380,16 +380,16 @@ func TestHTTPSUsesConfiguredHTTPVersion(t *testing.T) {
 		}
 	}
 	plain, plainCA := serveHTTPS(t, withoutHTTP2, func(http.ResponseWriter, *http.Request) {})
-	expect(t, HTTPS{TLS: TLS{CA: plainCA}, HTTP2: true}, plain, Fail, ReasonTLS, "protocol")
+	expect(t, HTTPS{CA: plainCA, HTTP2: true}, plain, Fail, ReasonTLS, "protocol")
 }
 
 func TestHTTPSMargins(t *testing.T) {
 	for _, http2 := range []bool{false, true} {
 		address, ca := serveHTTPS(t, withHTTP2, func(w http.ResponseWriter, r *http.Request) { w.WriteHeader(204) })
 		ever := Span(100 * 365 * 24 * time.Hour) // httptest's certificate expires in 2084
-		warns := HTTPS{TLS: TLS{CA: ca, ExpiryWarning: ever}, HTTP2: http2}
+		warns := HTTPS{CA: ca, ExpiryWarning: ever, HTTP2: http2}
 		expect(t, warns, address, Pass, ReasonExpires, "at 2084-")
-		fails := HTTPS{TLS: TLS{CA: ca, ExpiryFailure: ever}, HTTP2: http2}
+		fails := HTTPS{CA: ca, ExpiryFailure: ever, HTTP2: http2}
 		expect(t, fails, address, Fail, ReasonExpires, "at 2084-")
 	}
 }
@@ -432,7 +432,7 @@ func TestHTTP2SurvivesHostileServers(t *testing.T) {
 					<-t.Context().Done()
 				}
 			})
-			spec := HTTPS{TLS: TLS{SkipVerify: true}, HTTP2: true}
+			spec := HTTPS{SkipVerify: true, HTTP2: true}
 			got := probe(t, spec, address, timeoutFor(tt.reason))
 			wrongReason := tt.reason != "" && got.Reason != tt.reason
 			if got.Outcome != Fail || wrongReason {

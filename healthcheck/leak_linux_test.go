@@ -31,11 +31,11 @@ func startPeers(t *testing.T) []peer {
 	onlyTLS := serveTLS(t, &tls.Config{Certificates: []tls.Certificate{server}})
 	return []peer{
 		{"http", HTTP{}, plain},
-		{"https", HTTPS{TLS: TLS{CA: ca}}, secure},
-		{"https by HTTP/2", HTTPS{TLS: TLS{CA: ca}, HTTP2: true}, secure},
-		{"tls", TLSHandshake{TLS: TLS{SkipVerify: true}}, onlyTLS},
+		{"https", HTTPS{CA: ca}, secure},
+		{"https by HTTP/2", HTTPS{CA: ca, HTTP2: true}, secure},
+		{"tls", TLSHandshake{SkipVerify: true}, onlyTLS},
 		{"grpc", GRPC{}, serveGRPC(t, replies(serving, "0"))},
-		{"grpcs", GRPCS{TLS: TLS{CA: grpcCA}}, grpcSecure},
+		{"grpcs", GRPCS{CA: grpcCA}, grpcSecure},
 		{"mysql", MySQL{}, serveTCP(t, says(mysqlGreeting+mysqlWelcome))},
 		{"postgresql", PostgreSQL{}, serveTCP(t, says(postgresAskPassword))},
 		{"smtp", SMTP{}, serveTCP(t, says("220 mx\r\n250 mx\r\n221 bye\r\n"))},

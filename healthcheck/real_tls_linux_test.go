@@ -32,7 +32,7 @@ http {
 }
 `, folder, address)
 	serve(t, address, "nginx", "-e", "stderr", "-p", folder, "-c", writeFile(t, "nginx.conf", config))
-	expect(t, TLSHandshake{TLS: TLS{SkipVerify: true}}, address, Pass, ReasonConnected, "")
+	expect(t, TLSHandshake{SkipVerify: true}, address, Pass, ReasonConnected, "")
 }
 
 // HAProxy logs each connection, and how it ended.
@@ -80,7 +80,7 @@ backend nobody
 			for _, address := range []netip.AddrPort{secure, plain} {
 				expect(t, TCP{}, address, Pass, ReasonConnected, "")
 			}
-			expect(t, TLSHandshake{TLS: TLS{SkipVerify: true}}, secure, Pass, ReasonConnected, "")
+			expect(t, TLSHandshake{SkipVerify: true}, secure, Pass, ReasonConnected, "")
 			expect(t, HTTP{}, plain, Pass, ReasonAnswered, "")
 		}
 		<-time.After(10 * time.Millisecond)

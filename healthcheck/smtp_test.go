@@ -204,7 +204,7 @@ func TestSMTP(t *testing.T) {
 	expect(t, SMTP{}, endlessBanner, Fail, ReasonTooLong, "longer than")
 	invalid := []SMTP{
 		{Helo: "a b"},
-		{TLS: TLS{SNI: "a"}},
+		{SNI: "a"},
 	}
 	for _, spec := range invalid {
 		if _, err := spec.checker(); err == nil {

@@ -25,7 +25,7 @@ import (
 func addSilentLink(t *testing.T) (link netlink.Link, far net.HardwareAddr) {
 	t.Helper()
 	testenv.Root(t)
-	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "near"}, PeerName: "far"}
+	pair := &netlink.Veth{Name: "near", PeerName: "far"}
 	if err := netlink.LinkAdd(pair); err != nil {
 		t.Fatal(err)
 	}

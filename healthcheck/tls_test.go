@@ -241,7 +241,7 @@ func TestTLSReloadsChangedAuthorities(t *testing.T) {
 	_, other := certificate(t, now.Add(-time.Hour), now.Add(2*time.Hour), "127.0.0.1")
 	address := serveTLS(t, &tls.Config{Certificates: []tls.Certificate{server}})
 	path := writeCA(t, other)
-	check, err := TLSHandshake{TLS: TLS{CA: path}}.checker()
+	check, err := TLSHandshake{CA: path}.checker()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -303,7 +303,7 @@ func TestTLSShowsItsOwnCertificate(t *testing.T) {
 	for range 2 { // the second attempt must fail too
 		wantResult(t, once(), Inconclusive, ReasonCannot, "with key")
 	}
-	expect(t, TLSHandshake{TLS: TLS{CA: pair.CA}}, address, Fail, ReasonTLS, "the server")
+	expect(t, TLSHandshake{CA: pair.CA}, address, Fail, ReasonTLS, "the server")
 
 	both := filepath.Join(folder, "both.pem")
 	writePair(t, folder, own)
@@ -318,7 +318,7 @@ func TestTLSShowsItsOwnCertificate(t *testing.T) {
 	if err := os.WriteFile(both, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	expect(t, TLSHandshake{TLS: TLS{CA: pair.CA, Certificate: both}}, address, Pass, ReasonConnected, "")
+	expect(t, TLSHandshake{CA: pair.CA, Certificate: both}, address, Pass, ReasonConnected, "")
 	invalid := []TLS{
 		{Key: "/k"},
 		{Certificate: "c"},
@@ -336,7 +336,7 @@ func TestHTTPSReportsMissingClientCertificate(t *testing.T) {
 	now := time.Now()
 	server, _ := certificate(t, now.Add(-time.Hour), now.Add(time.Hour), "127.0.0.1")
 	address := serveTLS(t, &tls.Config{Certificates: []tls.Certificate{server}, ClientAuth: tls.RequireAnyClientCert})
-	expect(t, HTTPS{TLS: TLS{SkipVerify: true}}, address, Fail, ReasonTLS, "certificate required")
+	expect(t, HTTPS{SkipVerify: true}, address, Fail, ReasonTLS, "certificate required")
 }
 
 func TestTLSVersionsAndProtocols(t *testing.T) {

@@ -101,7 +101,7 @@ func TestVerifyFindsDuplicateAddress(t *testing.T) {
 func TestOwnInterfaceIsNoOtherHolder(t *testing.T) {
 	testenv.HostOnly(t)
 	testenv.Root(t)
-	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "eth1"}
+	pair := &netlink.Veth{Name: "eth0", PeerName: "eth1"}
 	testenv.Must(t, netlink.LinkAdd(pair))
 	t.Cleanup(func() { _ = netlink.LinkDel(pair) })
 	testenv.Must(t, testenv.SetUp("eth0", serverAddr.String()+"/24"))

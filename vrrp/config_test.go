@@ -91,7 +91,7 @@ func TestOnlyMasterAndLeavingHoldAddresses(t *testing.T) {
 
 func TestEveryDropReasonHasAName(t *testing.T) {
 	seen := map[string]bool{}
-	for r := Accepted; r < dropReasons; r++ {
+	for r := range dropReasons {
 		name := r.String()
 		if name == "" || seen[name] {
 			t.Errorf("reason %d is named %q, empty or not unique", r, name)

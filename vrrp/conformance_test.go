@@ -37,7 +37,7 @@ func rules(t *testing.T) map[int]string {
 // "3768 7.1" for "9568 7.2, 7.3, 3768 7.1".
 func sections(text string) (all []string) {
 	rfc := ""
-	for _, part := range strings.Split(strings.TrimSpace(text), ", ") {
+	for part := range strings.SplitSeq(strings.TrimSpace(text), ", ") {
 		if number, section, namesRFC := strings.Cut(part, " "); namesRFC {
 			rfc, part = number, section
 		}

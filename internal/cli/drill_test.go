@@ -152,7 +152,7 @@ func TestRefusedDrillHasReason(t *testing.T) {
 			if test.change != nil {
 				test.change(&status)
 			}
-			master := drillBackend{fixedBackend: fixedBackend{status: status}, t: t, changes: test.changes}
+			master := drillBackend{status: status, t: t, changes: test.changes}
 			dir := serveBackend(t, master)
 			args := strings.Fields("drill " + test.args)
 			args = append(args, "--run-dir", dir, "--state-dir", filepath.Join(dir, "state"))
@@ -169,7 +169,7 @@ func TestFailedDrillBlocksOthersUntilAccepted(t *testing.T) {
 	notes := make(chan api.DrillNote, 1)
 	config := writeConfig(t, router+service)
 	status := healthyMaster(config)
-	master := drillBackend{fixedBackend: fixedBackend{status: status}, t: t, notes: notes}
+	master := drillBackend{status: status, t: t, notes: notes}
 	dir := serveBackend(t, master)
 	failed := report.Report{
 		ID:     "1",

@@ -34,7 +34,7 @@ func (*lingerBackend) Events(context.Context, api.EventsRequest) (api.EventsResu
 
 func TestMaintenanceSaysHowTheLingerEnded(t *testing.T) {
 	done := api.MaintenanceResult{Done: true}
-	node := &lingerBackend{operatorBackend: operatorBackend{maintenance: done, asked: new(string)}}
+	node := &lingerBackend{maintenance: done, asked: new(string)}
 	dir := serveBackend(t, node)
 	status, _, stderr := haldir("maintenance", "on", "--run-dir", dir)
 	const want = "waiting for 2 connections, 1s left\nlinger of web: ended (its time is over)\n"

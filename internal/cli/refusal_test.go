@@ -30,7 +30,7 @@ func TestOnlyAnAutomaticStartWaitsAfterARefusal(t *testing.T) {
 	pauseByAge := map[time.Duration]time.Duration{time.Second: refusalPause, time.Minute: 0}
 	for age, want := range pauseByAge {
 		synctest.Test(t, func(t *testing.T) {
-			c := daemonCommand{daemonFlags: daemonFlags{runDir: t.TempDir()}}
+			c := daemonCommand{runDir: t.TempDir()}
 			c.log.Logger = slog.New(slog.DiscardHandler)
 			c.recordRefusal(errors.New("a typo"))
 			began := time.Now()

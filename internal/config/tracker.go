@@ -92,11 +92,11 @@ func TrackerOf(target string) string {
 	if !tracked {
 		return ""
 	}
-	end := strings.LastIndex(name, " #")
-	if end < 0 {
+	name, _, numbered := strings.CutLast(name, " #")
+	if !numbered {
 		return ""
 	}
-	return name[:end]
+	return name
 }
 
 // Factor returns the effect of the tracker on a priority, without its state.

@@ -360,7 +360,7 @@ func TestTrackedResolverBehindAnotherServerIsNoOutage(t *testing.T) {
 	host := &facts.Host{
 		Links: []netif.Link{{Name: "eth0"}},
 		Addresses: []netif.PresentAddress{
-			{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.100/24")}},
+			{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.100/24")},
 		},
 		Listeners: []facts.Listener{
 			{Protocol: "udp", At: netip.MustParseAddrPort("[::]:53")},

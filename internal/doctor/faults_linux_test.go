@@ -277,7 +277,7 @@ var hostFaults = []fault{
 		host: director,
 		mode: "dr",
 		make: func(w *ward) {
-			bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "vmbr0"}}
+			bridge := &netlink.Bridge{Name: "vmbr0"}
 			w.changeLink("eth0", func(l netlink.Link) error {
 				if err := netlink.LinkAdd(bridge); err != nil {
 					return err

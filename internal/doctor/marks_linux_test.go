@@ -97,7 +97,7 @@ func markingDirector(t *testing.T, mode string) *ward {
 	w.holdVIPs(w.cfg.VRRP[0].Addresses...)
 	for _, v := range w.cfg.VRRP[0].Addresses {
 		key := ipvsctl.ServiceKey{FWMark: 7, Family: ipvsctl.FamilyOf(v.Addr())}
-		w.table = append(w.table, ipvsctl.LiveService{Service: ipvsctl.Service{Key: key}})
+		w.table = append(w.table, ipvsctl.LiveService{Key: key})
 	}
 	var rules []fwmark.Rule
 	for _, r := range w.cfg.Services[0].Marked {

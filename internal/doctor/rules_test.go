@@ -219,8 +219,8 @@ func TestATunnelWithAStrictReversePathFilterIsAFault(t *testing.T) {
 				{Name: "tunl0", Up: true, NoARP: true, Type: "ipip", MTU: 1480},
 			},
 			Addresses: []facts.Address{
-				{Address: netif.Address{Interface: "eth0", Prefix: netip.PrefixFrom(real, 24)}, Scope: "global"},
-				{Address: netif.Address{Interface: "tunl0", Prefix: netip.PrefixFrom(vip, 32)}, Scope: "host"},
+				{Interface: "eth0", Prefix: netip.PrefixFrom(real, 24), Scope: "global"},
+				{Interface: "tunl0", Prefix: netip.PrefixFrom(vip, 32), Scope: "host"},
 			},
 			Routes:  []netif.Route{{Gateway: netip.MustParseAddr("192.0.2.1"), Interface: "eth0", MSS: 1440}},
 			Sysctls: map[string]string{"net/ipv4/conf/all/rp_filter": all, "net/ipv4/conf/tunl0/rp_filter": own},

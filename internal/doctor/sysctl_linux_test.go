@@ -19,7 +19,7 @@ func TestConfIsAsSysctlWantsIt(t *testing.T) {
 	program := testenv.Tool(t, "sysctl")
 	testenv.Root(t)
 	testenv.NewNetns(t).Do(t, func() {
-		pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0.100"}, PeerName: "other"}
+		pair := &netlink.Veth{Name: "eth0.100", PeerName: "other"}
 		if err := netlink.LinkAdd(pair); err != nil {
 			t.Error(err)
 			return

@@ -49,7 +49,7 @@ type Prepared struct {
 
 // Prepare checks whether a drill may start, and derives its timers and requests from the configuration.
 func (n *Node) Prepare(ctx context.Context, r Request) (Prepared, error) {
-	p := Prepared{Drill: Drill{Node: n, Fault: r.Fault, By: r.By, Reason: r.Reason}}
+	p := Prepared{Node: n, Fault: r.Fault, By: r.By, Reason: r.Reason}
 	status, err := n.Client.Status(ctx)
 	p.Status = status
 	if err != nil {

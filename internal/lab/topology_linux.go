@@ -157,7 +157,7 @@ func (c *Cluster) setUpUplink(n *Node, f Networks) error {
 
 func makeBridge(ns *Namespace) error {
 	// Without IGMP snooping, multicast goes to every port.
-	bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: BridgeName}, MulticastSnooping: new(false)}
+	bridge := &netlink.Bridge{Name: BridgeName, MulticastSnooping: new(false)}
 	if err := ns.Links.LinkAdd(bridge); err != nil {
 		return fmt.Errorf("adding bridge %s: %w", BridgeName, err)
 	}

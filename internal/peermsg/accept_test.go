@@ -34,7 +34,7 @@ func TestAPathAcceptsItsLinkOrItsPeers(t *testing.T) {
 		"without expected nodes": {nil, "eth0", near, 255, false},
 	}
 	for name, test := range tests {
-		a := arrival{Datagram: Datagram{From: test.from, Interface: test.ifname}, port: Port, ttl: test.ttl}
+		a := arrival{From: test.from, Interface: test.ifname, port: Port, ttl: test.ttl}
 		if got := accepts(test.paths, a, onlyNearIsOnLink); got != test.want {
 			t.Errorf("%s: accepted = %v, want %v", name, got, test.want)
 		}

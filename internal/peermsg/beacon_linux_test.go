@@ -28,7 +28,7 @@ func TestBeaconMakesTheKernelAskOnlyForAGatewayThatMayAnswer(t *testing.T) {
 			network.Do(t, func() {
 				must(t, testenv.SetUp("eth0"))
 				if !test.carrier {
-					farEnd := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}}
+					farEnd := &netlink.Device{Name: "eth0"}
 					must(t, netlink.LinkSetDown(farEnd))
 				}
 			})
@@ -48,7 +48,7 @@ func TestBeaconMakesTheKernelAskOnlyForAGatewayThatMayAnswer(t *testing.T) {
 				}
 
 				to := netip.MustParseAddr("192.0.2.12")
-				beacon := pendingBeacon{Beacon: Beacon{Node: "lvs1"}, ifname: "eth0", to: to}
+				beacon := pendingBeacon{Node: "lvs1", ifname: "eth0", to: to}
 				must(t, beacon.send())
 
 				neighbours, err := netlink.NeighList(eth0.Index, netlink.FAMILY_V4)

@@ -35,8 +35,8 @@ func makePrintable(v reflect.Value) {
 			*address = address.WithZone(zone)
 			return
 		}
-		for i := range v.NumField() {
-			makePrintable(v.Field(i))
+		for _, field := range v.Fields() {
+			makePrintable(field)
 		}
 	case reflect.Slice:
 		if v.Len() > 0 {

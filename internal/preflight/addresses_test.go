@@ -11,7 +11,6 @@ import (
 	"github.com/haldir-lb/haldir/arp"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
-	"github.com/haldir-lb/haldir/internal/linux/netif"
 )
 
 func TestOnlyAStrangerWithTheAddressDrawsAWarning(t *testing.T) {
@@ -46,8 +45,8 @@ func TestOnlyAStrangerWithTheAddressDrawsAWarning(t *testing.T) {
 			Peers:     []netip.Addr{peer},
 		}}}
 		surveys := planSurveys(cfg, &facts.Host{Addresses: []facts.Address{
-			{Address: netif.Address{Interface: "eth0", Prefix: own}},
-			{Address: netif.Address{Interface: "eth0", Prefix: tt.held}},
+			{Interface: "eth0", Prefix: own},
+			{Interface: "eth0", Prefix: tt.held},
 		}})
 		for _, s := range surveys {
 			s.owners = map[netip.Addr]net.HardwareAddr{vip.Addr(): mac, tt.alsoAnswers: mac}

@@ -81,8 +81,7 @@ func (i Invocation) Again() error {
 func StateOf(stat string) (state, parent string) {
 	text, _ := os.ReadFile(stat)
 	// The name, in parentheses, can contain any character.
-	nameEnd := bytes.LastIndexByte(text, ')')
-	afterName := text[nameEnd+1:]
+	_, afterName, _ := bytes.CutLast(text, []byte(")"))
 	fields := strings.Fields(string(afterName))
 	if len(fields) > 1 {
 		return fields[0], fields[1]

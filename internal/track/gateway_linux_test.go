@@ -32,7 +32,7 @@ type gateway struct {
 func newGateway(t *testing.T) gateway {
 	t.Helper()
 	testenv.Root(t)
-	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "uplink"}, PeerName: "uplinkp"}
+	pair := &netlink.Veth{Name: "uplink", PeerName: "uplinkp"}
 	must(t, netlink.LinkAdd(pair))
 	t.Cleanup(func() { _ = netlink.LinkDel(pair) })
 	peer, err := netlink.LinkByName("uplinkp")

@@ -232,13 +232,13 @@ func (p Process) argumentsMatch(arguments []string) bool {
 func startOf(folder string) (started uint64, alive bool) {
 	// The file begins with "pid (name) state", and the name may contain parentheses.
 	stat, _ := readProc(filepath.Join(folder, "stat"))
-	nameEnd := bytes.LastIndexByte(stat, ')')
-	fields := strings.Fields(string(stat[nameEnd+1:]))
+	_, afterName, _ := bytes.CutLast(stat, []byte(")"))
+	fields := strings.Fields(string(afterName))
 	const (
 		zombie, dead = "Z", "X"
 		startTimeAt  = 19 // counted from the state
 	)
-	if nameEnd < 0 || len(fields) == 0 || fields[0] == zombie || fields[0] == dead {
+	if len(fields) == 0 || fields[0] == zombie || fields[0] == dead {
 		return 0, false
 	}
 	if len(fields) > startTimeAt {

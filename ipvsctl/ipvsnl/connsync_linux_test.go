@@ -24,7 +24,7 @@ func openSync(t *testing.T) (*ipvsnl.Handle, *testenv.Netns, string) {
 	const ifname = "sync0"
 	var err error
 	ns.Do(t, func() {
-		link := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: ifname}, PeerName: "sync0p"}
+		link := &netlink.Veth{Name: ifname, PeerName: "sync0p"}
 		addErr := netlink.LinkAdd(link)
 		upErr := testenv.SetUp(ifname, "192.0.2.1/24")
 		err = errors.Join(addErr, upErr)

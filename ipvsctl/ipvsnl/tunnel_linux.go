@@ -26,7 +26,7 @@ func SupportsTunnel(ctx context.Context, tunnel ipvsctl.Tunnel) (bool, error) {
 			return
 		}
 		// While lo is down, the kernel rejects every destination address.
-		lo := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 1}}
+		lo := &netlink.Device{Index: 1}
 		if err = netlink.LinkSetUp(lo); err != nil {
 			err = fmt.Errorf("setting lo up in a new network namespace: %w", err)
 			return

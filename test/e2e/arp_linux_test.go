@@ -32,7 +32,7 @@ func newSegment(t *testing.T, config string) *segment {
 		runDir: t.TempDir(),
 	}}
 	s.inside(s.ns, func() error {
-		bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}}
+		bridge := &netlink.Bridge{Name: "br0"}
 		if err := netlink.LinkAdd(bridge); err != nil {
 			return err
 		}
@@ -180,7 +180,7 @@ func TestTwoOwnersAreAProblem(t *testing.T) {
 func TestARPCountsThisHostOnce(t *testing.T) {
 	s := newSegment(t, webCluster)
 	s.inside(s.ns, func() error {
-		pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "eth1"}
+		pair := &netlink.Veth{Name: "eth0", PeerName: "eth1"}
 		return errors.Join(
 			netlink.LinkAdd(pair),
 			testenv.SetUp("eth0", "198.51.100.5/24"),

@@ -51,7 +51,7 @@ func newMachine(t *testing.T) *machine {
 	}
 	m.runDir = filepath.Join(t.TempDir(), "run")
 	m.ns.Do(t, func() {
-		veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "lan"}, PeerName: "peer"}
+		veth := &netlink.Veth{Name: "lan", PeerName: "peer"}
 		testenv.Must(t, netlink.LinkAdd(veth))
 		testenv.Must(t, testenv.SetUp("lan", "192.0.2.1/24"))
 		testenv.Must(t, testenv.SetUp("peer"))

@@ -28,7 +28,7 @@ func asUnit(t *testing.T, path string) []string {
 		switch {
 		case key == "CapabilityBoundingSet":
 			names := []string{"-all"}
-			for _, name := range strings.Fields(value) {
+			for name := range strings.FieldsSeq(value) {
 				name = strings.TrimPrefix(name, "CAP_")
 				names = append(names, "+"+strings.ToLower(name))
 			}

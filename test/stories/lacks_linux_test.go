@@ -15,7 +15,7 @@ const extra = "extra"
 
 func (p *pair) addExtra(n *lab.Node) {
 	p.t.Helper()
-	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: extra}, PeerName: extra + "-end"}
+	veth := &netlink.Veth{Name: extra, PeerName: extra + "-end"}
 	p.must(n.NS.Links.LinkAdd(veth))
 	p.must(lab.SetUp(n.NS, extra))
 }

@@ -295,7 +295,7 @@ func TestSourceNoticesWhatHappensToTheInterface(t *testing.T) {
 	wantError("interface eth0 does not exist")
 	h2 := &host{segment: s, ns: h.ns}
 	h2.ns.Do(t, func() {
-		veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "eth9"}
+		veth := &netlink.Veth{Name: "eth0", PeerName: "eth9"}
 		s.must(netlink.LinkAdd(veth))
 		for _, name := range []string{"eth9", "eth0"} {
 			link, err := netlink.LinkByName(name)

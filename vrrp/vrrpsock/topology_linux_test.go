@@ -39,7 +39,7 @@ type segment struct {
 func newSegment(tb testing.TB) *segment {
 	s := &segment{tb, testenv.NewNetns(tb)}
 	s.ns.Do(tb, func() {
-		bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}}
+		bridge := &netlink.Bridge{Name: "br0"}
 		s.must(netlink.LinkAdd(bridge))
 		s.must(netlink.LinkSetUp(bridge))
 	})

@@ -203,7 +203,7 @@ func TestChecksAreShownWithoutTheOutputOfScripts(t *testing.T) {
 	h := Handler(node{checks: func(real string) (api.ChecksReport, error) {
 		record := api.CheckRecord{Reason: "exit status 1", Output: "password S3CR3T"}
 		return api.ChecksReport{Checks: []api.CheckReport{
-			{CheckStatus: api.CheckStatus{Target: real}, History: []api.CheckRecord{record}},
+			{Target: real, History: []api.CheckRecord{record}},
 		}}, nil
 	}})
 	w := serveRequest(h, "GET", "/checks?real=192.0.2.11:80")

@@ -131,7 +131,7 @@ func sickDirector(t *testing.T) doctor.Input {
 		Table: ipvsctl.LiveTable{{
 			Service: ipvsctl.Service{Key: ipvsctl.ServiceKey{Protocol: ipvsctl.TCP, Address: vip, Port: 80}},
 			Dests: []ipvsctl.LiveDest{
-				{Dest: ipvsctl.Dest{Key: ipvsctl.DestKey{Address: real, Port: 8080}, Forward: ipvsctl.DR}},
+				{Key: ipvsctl.DestKey{Address: real, Port: 8080}, Forward: ipvsctl.DR},
 			},
 		}},
 		Managers:      facts.Managers{Networkd: []string{"eth0"}},

@@ -46,8 +46,8 @@ func checkStyle(t *testing.T, of reflect.Type, seen map[reflect.Type]bool) {
 		return
 	}
 	seen[of] = true
-	for i := range of.NumField() {
-		f := of.Field(i)
+	for f := range of.Fields() {
+		f := f
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		private := !f.IsExported() && !f.Anonymous
 		if name == "-" || private {

@@ -155,13 +155,9 @@ func explainListen(text string, err error) problem {
 
 // portWithoutBrackets reads the last group of an IPv6 address as a port.
 func portWithoutBrackets(text string) (host netip.Addr, port uint16, ok bool) {
-	i := strings.LastIndexByte(text, ':')
-	hostText := ""
-	if i >= 0 {
-		hostText = text[:i]
-	}
+	hostText, portText, _ := strings.CutLast(text, ":")
 	host, hostErr := netip.ParseAddr(hostText)
-	n, portErr := strconv.ParseUint(text[i+1:], 10, 16)
+	n, portErr := strconv.ParseUint(portText, 10, 16)
 	ok = hostErr == nil && portErr == nil && n != 0
 	return host, uint16(n), ok
 }
@@ -272,8 +268,8 @@ func withoutLength(text string) string {
 // message: it begins with ": ", or is empty.
 func reason(err error) string {
 	text := err.Error()
-	if i := strings.LastIndex(text, "): "); i >= 0 {
-		text = text[i+len("): "):]
+	if _, detail, found := strings.CutLast(text, "): "); found {
+		text = detail
 	}
 	text, _, _ = strings.Cut(text, " parsing ")
 	vague := strings.Contains(text, "unexpected character") || strings.Contains(text, "unable to parse")

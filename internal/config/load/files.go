@@ -197,7 +197,7 @@ func parseSource(src *source, found *collector) *table {
 		found.add(place{src: src, node: err.Node()}, prob)
 		return nil
 	}
-	top := value{place: place{src: src, node: root}, found: found}
+	top := value{src: src, node: root, found: found}
 	if ok := top.include(); !ok {
 		return nil
 	}

@@ -58,13 +58,13 @@ func parseRange(text string) (config.Range, problem) {
 
 // cutPort splits text at the colon before the ports.
 func cutPort(text string) (hosts, ports string, ok bool) {
-	i := strings.LastIndexByte(text, ':')
-	if i < 0 || strings.HasSuffix(text, "]") {
+	hosts, ports, ok = strings.CutLast(text, ":")
+	if !ok || strings.HasSuffix(text, "]") {
 		return text, "", false
 	}
-	hosts = strings.TrimPrefix(text[:i], "[")
+	hosts = strings.TrimPrefix(hosts, "[")
 	hosts = strings.TrimSuffix(hosts, "]")
-	return hosts, text[i+1:], true
+	return hosts, ports, true
 }
 
 // withinMaxRange reports whether r has at most maxRange addresses. It counts them as the listeners of a range

@@ -162,7 +162,7 @@ func (b *serviceBlock) finishSorry(h *host, reals map[netip.AddrPort]*realField)
 		return
 	}
 	server := &config.Real{Address: f.value.Addr(), Port: f.value.Port(), Weight: 1}
-	sorry := &realField{field: field[string]{place: f.place}, Real: server}
+	sorry := &realField{place: f.place, Real: server}
 	prob := b.finishReal(h, sorry)
 	if !b.found.accept(f.place, prob) {
 		return

@@ -101,7 +101,7 @@ func (s *section) setDefaults(block any) {
 			inner.setDefaults(k.ptr(block))
 		} else if k.preset != "" {
 			root, _ := syntax.Parse(k.name+" = "+k.preset, schema{})
-			preset := value{place: place{node: root.Children[0]}}
+			preset := value{node: root.Children[0]}
 			k.kind.read(preset, k.ptr(block))
 		}
 	}

@@ -71,7 +71,7 @@ func (t *table) get(key string) (value, bool) {
 }
 
 func (t *table) valueOf(n *syntax.Node) value {
-	return value{place: place{src: t.src, node: n}, found: t.found}
+	return value{src: t.src, node: n, found: t.found}
 }
 
 // child returns the value of key in the table itself, or nil.
@@ -275,7 +275,7 @@ func (v value) elements() []value { return slicesx.Map(v.node.Children, v.below)
 
 // below returns the value of a node inside v.
 func (v value) below(n *syntax.Node) value {
-	return value{place: place{src: v.src, node: n}, found: v.found}
+	return value{src: v.src, node: n, found: v.found}
 }
 
 // hasUnknownKeys reports whether the table has keys that may be misspelled.

@@ -38,7 +38,7 @@ type treeBuilder struct {
 }
 
 func newTreeBuilder(text string, schema Schema) *treeBuilder {
-	return &treeBuilder{scanner: scanner{text: text}, schema: schema, root: &Node{Kind: Table, Origin: Explicit}}
+	return &treeBuilder{text: text, schema: schema, root: &Node{Kind: Table, Origin: Explicit}}
 }
 
 // newNode returns a pointer to a copy of n. It allocates many nodes at once, because a large file has 300,000.
@@ -131,7 +131,7 @@ func (b *treeBuilder) key(table *Node, in scope, start uint32) (lastPart, *Error
 		name, at := b.keyPart()
 		// No setting has an empty name, and the decoder loses a list if one of its tables has such a key.
 		if written := strings.TrimSpace(b.text[at:b.at]); written == `""` || written == "''" {
-			return lastPart{}, &Error{Start: int(at), Cause: Cause{Message: noName, Legal: "setting = value"}}
+			return lastPart{}, &Error{Start: int(at), Message: noName, Legal: "setting = value"}
 		}
 		in = in.below(name)
 		if b.peek() != '.' {

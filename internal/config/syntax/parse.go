@@ -14,7 +14,7 @@ import (
 // Parse returns the tree of a text.
 func Parse(text string, schema Schema) (*Node, *Error) {
 	if bad := invalidText(text); bad >= 0 {
-		return nil, &Error{Start: bad, Cause: Cause{Message: "not UTF-8 text", Legal: "a file in UTF-8"}}
+		return nil, &Error{Start: bad, Message: "not UTF-8 text", Legal: "a file in UTF-8"}
 	}
 	root, err := parse(text, schema)
 	if refused, ok := errors.AsType[*grammarError](err); ok {

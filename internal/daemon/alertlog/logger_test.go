@@ -201,7 +201,7 @@ func TestFailedRealServerIsAWarning(t *testing.T) {
 	logger.wantLine("WARN", "address=192.0.2.100:80", "weight 0 of 2 is up")
 
 	for drained, level := range map[string]string{"192.0.2.11": "INFO", "192.0.2.12": "WARN"} {
-		overrides := desired.Overrides{{Service: "web", Real: drained, Override: api.Override{What: "drain"}}}
+		overrides := desired.Overrides{{Service: "web", Real: drained, What: "drain"}}
 		logger.Check(probes, healthcheck.Verdict{ID: id, Status: healthcheck.Down})
 		logger.ExcuseTakenOut(logger.v.Config, probes, overrides)
 		logger.wantLine(level, id)
@@ -212,7 +212,7 @@ func TestOnlyAServerThatIsTakenOutIsExcused(t *testing.T) {
 	logger := newTestLogger(t)
 	probes := desired.NewProbes(logger.v.Config)
 	id := probes.Targets[0].ID
-	drained := desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: api.Override{What: "drain"}}}
+	drained := desired.Overrides{{Service: "web", Real: "192.0.2.11", What: "drain"}}
 	failWhileDrained := func() {
 		logger.Check(probes, healthcheck.Verdict{ID: id, Status: healthcheck.Down})
 		logger.ExcuseTakenOut(logger.v.Config, probes, drained)

@@ -138,7 +138,7 @@ func TestResetIsAnEventOfALingerOnlyAfterOne(t *testing.T) {
 	}
 	for want, lingering := range before {
 		host := applytest.NewHost()
-		host.Sockets = []tcpconn.Socket{{Connection: tcpconn.Connection{Local: netip.AddrPortFrom(address, 80)}}}
+		host.Sockets = []tcpconn.Socket{{Local: netip.AddrPortFrom(address, 80)}}
 		a := applierOf(t, host)
 		var kinds []journal.Kind
 		a.record = func(e journal.Event) { kinds = append(kinds, e.Kind) }

@@ -207,7 +207,7 @@ func (k *kernel) watch() {
 		}
 	}
 	listeners := []Listener{k.listener}
-	table := ipvsctl.LiveTable{{Service: ipvsctl.Service{Key: k.listener.Key}, Dests: slices.Clone(k.dests)}}
+	table := ipvsctl.LiveTable{{Key: k.listener.Key, Dests: slices.Clone(k.dests)}}
 	if k.NeedsSample(listeners, table) {
 		k.samples++
 	} else {

@@ -68,7 +68,7 @@ func TestSyncIsMissingOnlyIfLastingFlowsAreNotLearned(t *testing.T) {
 		var arrival Arrival
 		for second := 0; second < 200; second += 5 {
 			v.Now = v.Now.Add(5 * time.Second)
-			v.Peers = []peermsg.Peer{{Message: peermsg.Message{Node: "lvs2", Connections: test.theirs}, Last: v.Now}}
+			v.Peers = []peermsg.Peer{{Node: "lvs2", Connections: test.theirs, Last: v.Now}}
 			census = census.Next(v.Now)
 			for _, c := range test.traffic(second) {
 				census.Add(c)

@@ -145,7 +145,7 @@ func TestNodeThatIsARealServerCopiesBeforeItIsPreempted(t *testing.T) {
 	c := configtest.ConnectionSync("lvs1")
 	c.OwnServers = []netip.Addr{c.Services[0].Real[0].Address}
 	v := viewOf(c, vrrp.Master)
-	v.Peers = []peermsg.Peer{{Message: peermsg.Message{Routers: []peermsg.Router{{Name: "edge"}}}, Last: v.Now}}
+	v.Peers = []peermsg.Peer{{Routers: []peermsg.Router{{Name: "edge"}}, Last: v.Now}}
 	s, _ := Schedule{}.Advance(v)
 	v.Peers[0].Routers[0].Preempts = true
 	s, first := s.Advance(v)

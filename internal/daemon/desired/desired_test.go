@@ -30,7 +30,7 @@ func edgeRole(role Role) map[string]Role { return map[string]Role{"edge": role} 
 
 // liveWeb returns a table of the kernel with the service of configtest.Pair.
 func liveWeb(dests ...ipvsctl.LiveDest) ipvsctl.LiveTable {
-	return ipvsctl.LiveTable{{Service: ipvsctl.Service{Key: configtest.WebKey}, Dests: dests}}
+	return ipvsctl.LiveTable{{Key: configtest.WebKey, Dests: dests}}
 }
 
 // overridden returns one override of the first server of configtest.Pair.

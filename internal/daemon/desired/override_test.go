@@ -124,7 +124,7 @@ func TestOrders(t *testing.T) {
 
 func TestOrdersThatAreWrongChangeNothing(t *testing.T) {
 	c := configtest.Pair("lvs1")
-	all := Overrides{{Service: "web", Real: "192.0.2.11", Override: api.Override{What: "disable"}}}
+	all := Overrides{{Service: "web", Real: "192.0.2.11", What: "disable"}}
 	tests := map[string]api.Order{
 		"there is no service": {Service: "mail", Real: "192.0.2.11", Action: "drain"},
 		"has no real server":  {Service: "web", Real: "192.0.2.13", Action: "drain"},
@@ -217,7 +217,7 @@ func TestDrainEnds(t *testing.T) {
 func TestOrdersHoldForServersThatAreNotChecked(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	c.Services[0].Checks = nil
-	all := Overrides{{Service: "web", Real: "192.0.2.12", Override: api.Override{What: "disable"}}}
+	all := Overrides{{Service: "web", Real: "192.0.2.12", What: "disable"}}
 	state := Compute(Inputs{Config: c, Roles: master(), Overrides: all, Now: noon})
 	if d := state.Table[0].Dests; len(d) != 1 {
 		t.Errorf("destinations %+v, want only the other server", d)

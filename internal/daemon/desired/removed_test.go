@@ -143,7 +143,7 @@ func TestRemovedServerIsDrainedWithoutConnections(t *testing.T) {
 		"no connection":        {liveWeb(ipvsctl.LiveDest{Dest: removed.Dest}), true},
 		"an open connection":   {liveWeb(ipvsctl.LiveDest{Dest: removed.Dest, ActiveConns: 1}), false},
 		"a closing connection": {liveWeb(ipvsctl.LiveDest{Dest: removed.Dest, InactiveConns: 1}), false},
-		"its old weight":       {liveWeb(ipvsctl.LiveDest{Dest: ipvsctl.Dest{Key: dest("12"), Weight: 2}}), false},
+		"its old weight":       {liveWeb(ipvsctl.LiveDest{Key: dest("12"), Weight: 2}), false},
 	} {
 		if got := removed.Drained(test.live); got != test.want {
 			t.Errorf("%s: drained: %v, want %v", name, got, test.want)

@@ -12,7 +12,7 @@ import (
 
 // firstHasWeight returns a table of the kernel with only the first server of configtest.Pair.
 func firstHasWeight(weight uint32) ipvsctl.LiveTable {
-	return liveWeb(ipvsctl.LiveDest{Dest: ipvsctl.Dest{Key: dest("11"), Weight: weight}})
+	return liveWeb(ipvsctl.LiveDest{Key: dest("11"), Weight: weight})
 }
 
 func TestServerInTheKernelStaysUpAcrossARestart(t *testing.T) {

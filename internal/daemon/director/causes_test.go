@@ -11,7 +11,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
-	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // This file exports incidents for outputs_test.go, which needs the commands, and so cannot be in this package.
@@ -72,7 +71,7 @@ func failedMaster(cause api.Cause, remedy string) Expected {
 }
 
 func (m *machine) dropAdverts() {
-	blocked := speaker.Blocked{Router: "edge", Blocked: vrrp.Blocked{In: true}}
+	blocked := speaker.Blocked{Router: "edge", In: true}
 	testenv.Must(m.site, m.node.atSpeaker.Send(speaker.KindBlocked, "edge", blocked))
 }
 

@@ -27,7 +27,7 @@ func deadNode(t *testing.T) (*applytest.Host, string) {
 	host := applytest.NewHost()
 	dir := t.TempDir()
 	host.Present = []netif.PresentAddress{
-		{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.1/24")}},
+		{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.1/24")},
 		{Address: configtest.VIP, Ours: true},
 	}
 	routers := desired.Routers(configtest.Pair("lvs1"))

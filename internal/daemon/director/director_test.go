@@ -98,7 +98,7 @@ func TestColdStartTakesResidualAddressesAwayFirst(t *testing.T) {
 		n := startAlone(t, func(n *testNode) {
 			n.host.Present = []netif.PresentAddress{
 				{Address: configtest.VIP, Ours: true},
-				{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.1/24")}},
+				{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.1/24")},
 			}
 		})
 		defer n.end()

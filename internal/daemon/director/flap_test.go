@@ -43,7 +43,7 @@ func (p *pairOfNodes) loseCarrier() (lingering int) {
 	n.host.Sockets = nil
 	for _, vip := range n.config.VIPs() {
 		local := netip.AddrPortFrom(vip, 80)
-		n.host.Sockets = append(n.host.Sockets, tcpconn.Socket{Connection: tcpconn.Connection{Local: local}})
+		n.host.Sockets = append(n.host.Sockets, tcpconn.Socket{Local: local})
 	}
 	n.host.Mu.Unlock()
 	n.director.watchKernel(netif.Event{Kind: netif.LinkDown, Link: link("eth0")})

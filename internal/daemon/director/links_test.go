@@ -152,7 +152,7 @@ func TestNewAddressOfAnotherProgramIsComparedAtOnce(t *testing.T) {
 		n := startMaster(t)
 		defer n.end()
 		settle(time.Millisecond)
-		own := netif.PresentAddress{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.1/24")}}
+		own := netif.PresentAddress{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.1/24")}
 		n.director.watchKernel(netif.Event{Kind: netif.AddressNew, Link: link("eth0"), Address: own})
 		synctest.Wait()
 		if age := time.Since(n.director.host.applier.Outcome().At); age > 0 {

@@ -138,7 +138,7 @@ func (p switchedPair) connect(name string) {
 	host := p.nodes[name].host
 	local := netip.AddrPortFrom(configtest.VIP.Prefix.Addr(), 80)
 	host.Mu.Lock()
-	host.Sockets = []tcpconn.Socket{{Connection: tcpconn.Connection{Local: local}}}
+	host.Sockets = []tcpconn.Socket{{Local: local}}
 	host.Mu.Unlock()
 	for _, n := range p.nodes {
 		n.host.Did()

@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
@@ -13,7 +12,7 @@ import (
 
 func TestOnlyTheSameTrackerCountsAsAFailureElsewhere(t *testing.T) {
 	type report = map[string][]peermsg.Router
-	proxy := nodeview.TrackerCheck{Tracker: config.Tracker{Label: "proxy"}, Routers: []string{"edge"}}
+	proxy := nodeview.TrackerCheck{Label: "proxy", Routers: []string{"edge"}}
 	v := nodeview.View{Now: noon, Index: &nodeview.Index{Checks: map[string]nodeview.TrackerCheck{"target": proxy}}}
 	both := hindrance.NamesOf("uplink", "proxy")
 	edge := func(r peermsg.Router) report { return report{"edge": {r}} }

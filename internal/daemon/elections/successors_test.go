@@ -15,7 +15,7 @@ import (
 func TestAnotherNodeCouldTakeOver(t *testing.T) {
 	type peers = []peermsg.Peer
 	c := configtest.Pair("lvs1")
-	withoutRouter := peermsg.Peer{Message: peermsg.Message{Node: "lvs2", ConfigDigest: c.Digest()}, Last: noon}
+	withoutRouter := peermsg.Peer{Node: "lvs2", ConfigDigest: c.Digest(), Last: noon}
 	hinderedBy := func(kind hindrance.Kind) peermsg.Peer {
 		p := withoutRouter
 		p.RunID = string(kind)

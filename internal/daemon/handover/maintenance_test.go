@@ -30,7 +30,7 @@ func (n laggingNode) Snapshot(context.Context) (Snapshot, error) {
 }
 
 func (n laggingNode) SpeakerState(context.Context) (speaker.State, error) {
-	edge := vrrp.RouterStatus{RouterConfig: vrrp.RouterConfig{Name: "edge"}, State: n.state}
+	edge := vrrp.RouterStatus{Name: "edge", State: n.state}
 	return speaker.State{Routers: []vrrp.RouterStatus{edge}}, nil
 }
 
@@ -64,7 +64,7 @@ func (n keepalivedsNeighbour) Snapshot(context.Context) (Snapshot, error) {
 }
 
 func (n keepalivedsNeighbour) SpeakerState(context.Context) (speaker.State, error) {
-	edge := vrrp.RouterStatus{RouterConfig: vrrp.RouterConfig{Name: "edge"}, Heard: &n.heard}
+	edge := vrrp.RouterStatus{Name: "edge", Heard: &n.heard}
 	return speaker.State{Routers: []vrrp.RouterStatus{edge}}, nil
 }
 

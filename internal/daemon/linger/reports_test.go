@@ -26,7 +26,7 @@ func TestRelayNeedsTheMACAddressOfOneStation(t *testing.T) {
 
 func TestOnlyTheNewestProcessOfANodeCounts(t *testing.T) {
 	p := newPair(t, longest, longest)
-	withoutLinger := peermsg.Peer{Message: peermsg.Message{Node: "lvs1"}, Last: p.now.Add(time.Second)}
+	withoutLinger := peermsg.Peer{Node: "lvs1", Last: p.now.Add(time.Second)}
 	p.passUnheard(time.Second)
 	p.successor.view.Peers = append(p.successor.view.Peers, withoutLinger)
 	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterResigned})

@@ -15,7 +15,7 @@ func TestMaxPauseSkipsNoDelayBesideKeepalived(t *testing.T) {
 	if got := v.Situation("edge").Settings.PauseTimeout; got != 0 {
 		t.Errorf("without messages, a pause of %v skips the delay", got)
 	}
-	v.Peers = []peermsg.Peer{{Message: peermsg.Message{Node: "lvs2"}}}
+	v.Peers = []peermsg.Peer{{Node: "lvs2"}}
 	if v.Situation("edge").Settings.PauseTimeout == 0 {
 		t.Error("with messages, no pause skips the delay")
 	}

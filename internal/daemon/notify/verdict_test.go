@@ -45,7 +45,7 @@ func TestWhichVerdictsAreSent(t *testing.T) {
 		}
 		vs.configure(map[Subject]Hooks{{Name: "edge", Topic: test.topic}: nil}, v.Now)
 		for _, state := range test.verdicts {
-			vs.record(pairverdict.Change{Verdict: pairverdict.Verdict{State: state}})
+			vs.record(pairverdict.Change{State: state})
 			pass(5 * time.Second)
 		}
 		pass(10 * time.Second)

@@ -45,7 +45,7 @@ func TestEventsOfAPartnerAreConvertedToOurClock(t *testing.T) {
 
 func TestAnOlderPartnerIsNamedWithItsRelease(t *testing.T) {
 	p := Syncer{link: historian{err: api.ErrTooOld}}
-	got := p.eventsOf(t.Context(), peermsg.Peer{Message: peermsg.Message{Release: "0.12.0"}}, time.Time{})
+	got := p.eventsOf(t.Context(), peermsg.Peer{Release: "0.12.0"}, time.Time{})
 	if !strings.Contains(got.Problem, "0.12.0") {
 		t.Errorf("the problem is %q", got.Problem)
 	}

@@ -61,10 +61,10 @@ func (p *Syncer) Reload(ctx context.Context, request api.ReconfigureRequest) (ap
 		why := p.whyNoKey("this node has no pair key" + phrase.Remedy("see haldir pair key --help"))
 		return api.ReloadResult{}, api.Invalid("%s", why)
 	}
-	steps := []pairStep{{NodeReload: api.NodeReload{Node: next.Config.Node}, apply: p.Apply}}
+	steps := []pairStep{{Node: next.Config.Node, apply: p.Apply}}
 	for _, other := range p.last.Load().reached {
 		client := p.link.Client(other, p.operatorName(ctx))
-		steps = append(steps, pairStep{NodeReload: api.NodeReload{Node: other.Node}, apply: client.Apply})
+		steps = append(steps, pairStep{Node: other.Node, apply: client.Apply})
 	}
 
 	result := api.ReloadResult{At: time.Now(), Errors: p.partnersLeftBehind(others, next.Config)}

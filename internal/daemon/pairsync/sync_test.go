@@ -177,10 +177,10 @@ func TestFailedOfferIsTriedAgainAfterAPause(t *testing.T) {
 
 func TestConfirmedChangeIsOfferedToPartnersThatMissedIt(t *testing.T) {
 	s := configSync{confirmed: oldOffer}
-	s.step(noon, runsOld, heard{Exchange: api.Exchange{Node: "away", Digest: "old"}})
-	s.step(noon, runsOld, heard{Exchange: api.Exchange{Node: "stranger", Digest: "other"}})
-	s.step(noon, runsOld, heard{Exchange: api.Exchange{Node: "waiting", Digest: "its own"}})
-	s.step(noon, runsOld, heard{Exchange: api.Exchange{Node: "waiting", Digest: "new", Waits: true}})
+	s.step(noon, runsOld, heard{Node: "away", Digest: "old"})
+	s.step(noon, runsOld, heard{Node: "stranger", Digest: "other"})
+	s.step(noon, runsOld, heard{Node: "waiting", Digest: "its own"})
+	s.step(noon, runsOld, heard{Node: "waiting", Digest: "new", Waits: true})
 
 	change := installed{digest: "new", before: "old"}
 	actions := s.step(noon, runsOld, change)
@@ -207,7 +207,7 @@ func TestConfirmedChangeIsOfferedToPartnersThatMissedIt(t *testing.T) {
 func TestNewIntentionWinsAgainstAPartnerWhoseClockIsAhead(t *testing.T) {
 	var s configSync
 	ahead := api.Confirmed{Stamp: noon.Add(time.Hour).UnixMilli(), Digest: "other"}
-	s.step(noon, runsOld, heard{Exchange: api.Exchange{Node: "lvs2", Confirmed: ahead}})
+	s.step(noon, runsOld, heard{Node: "lvs2", Confirmed: ahead})
 	s.step(noon, runsOld, changedAlone{})
 	if s.confirmed.Stamp <= ahead.Stamp {
 		t.Errorf("the stamp is %d, want more than %d", s.confirmed.Stamp, ahead.Stamp)

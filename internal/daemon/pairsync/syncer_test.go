@@ -154,7 +154,7 @@ func TestDirectorThatNoPriorityNamesGetsNoOrders(t *testing.T) {
 	p, n := fakePair(t)
 	from := netip.MustParseAddr("192.0.2.9")
 	n.view.Masters = []netip.Addr{from}
-	n.view.AllPeers = []peermsg.Peer{{Message: peermsg.Message{Node: "lvs9"}, From: from, Last: n.view.Now}}
+	n.view.AllPeers = []peermsg.Peer{{Node: "lvs9", From: from, Last: n.view.Now}}
 	p.node = n
 	var o outcome
 	p.exchangeWithAll(t.Context(), &o)
@@ -170,8 +170,8 @@ func TestSilentPartnerIsNamedEvenIfNoPriorityNamesIt(t *testing.T) {
 	n.view.Nodes = nil
 	n.view.Masters = []netip.Addr{from}
 	n.view.AllPeers = []peermsg.Peer{
-		{Message: peermsg.Message{Node: "lvs2"}, From: from, Last: longAgo},
-		{Message: peermsg.Message{Node: "without a key"}, From: from, Last: longAgo},
+		{Node: "lvs2", From: from, Last: longAgo},
+		{Node: "without a key", From: from, Last: longAgo},
 	}
 	p.node = n
 	p.configs.sync.partners = map[string]partnerInfo{"lvs2": {Address: from}}

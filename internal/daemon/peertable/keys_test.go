@@ -16,7 +16,7 @@ func TestCompareFindsNodesWithoutTheNewKey(t *testing.T) {
 	old := []vrrp.HMACKey{{ID: 1, Secret: []byte("old")}}
 	next := []vrrp.HMACKey{{ID: 1, Secret: []byte("new")}}
 	shows := func(node string, file, signs []string) peermsg.Peer {
-		return peermsg.Peer{Message: peermsg.Message{Node: node, KeyProofs: file, SigningKeyProof: signs[0]}}
+		return peermsg.Peer{Node: node, KeyProofs: file, SigningKeyProof: signs[0]}
 	}
 	pair := []string{"lvs2"}
 	has := proofs(next, "lvs2")

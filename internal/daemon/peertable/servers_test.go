@@ -31,7 +31,7 @@ func TestUnloadingAndEachNewMasterAreReportedAtOnce(t *testing.T) {
 
 func TestNodeServersNeedAReportAboutThisMaster(t *testing.T) {
 	own := netip.MustParseAddr("192.0.2.1")
-	present := []netif.PresentAddress{{Address: netif.Address{Prefix: netip.PrefixFrom(own, 24)}}}
+	present := []netif.PresentAddress{{Prefix: netip.PrefixFrom(own, 24)}}
 	second, third := []netip.Addr{other}, []netip.Addr{other.Next()}
 	both := []netip.Addr{second[0], third[0]}
 	type want = desired.NodeServers
@@ -102,7 +102,7 @@ func TestPreemptionIsAnnouncedAtOnce(t *testing.T) {
 
 func TestMasterOnlyExpectsAPreemptionForOneElection(t *testing.T) {
 	own := netip.MustParseAddr("192.0.2.1")
-	present := []netif.PresentAddress{{Address: netif.Address{Prefix: netip.PrefixFrom(own, 24)}}}
+	present := []netif.PresentAddress{{Prefix: netip.PrefixFrom(own, 24)}}
 	v := newPublisher().v
 	v.Roles["edge"] = desired.Role{State: vrrp.Master}
 	m := peermsg.Message{ConfigDigest: v.Config.Digest(), RealServerAddrs: []netip.Addr{other}}

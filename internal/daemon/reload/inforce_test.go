@@ -23,9 +23,9 @@ func TestRollbackAndConfirmationFitOnFullDisk(t *testing.T) {
 		Rollback: Rollback{previous: earlier, Until: now},
 	}
 	tests := []lastConfig{
-		{running: earlier, host: host, Rollback: Rollback{previous: pending.running, RolledBack: now}},
-		{running: earlier, host: host, Rollback: Rollback{RolledBack: now}},
-		{running: pending.running, host: host, Rollback: Rollback{previous: earlier}},
+		{running: earlier, host: host, previous: pending.running, RolledBack: now},
+		{running: earlier, host: host, RolledBack: now},
+		{running: pending.running, host: host, previous: earlier},
 	}
 	for _, next := range tests {
 		path := filepath.Join(t.TempDir(), "in-force")

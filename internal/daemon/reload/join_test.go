@@ -59,11 +59,11 @@ func TestReloadJoinsOnlyTheRouterThatAHostAdvertises(t *testing.T) {
 	}
 	for name, test := range tests {
 		p := eligibility.Inputs{Now: time.Now(), Config: running}
-		p.Peers = []peermsg.Peer{{Message: peermsg.Message{Node: "lvs2", ConfigDigest: running.Digest()}, Last: p.Now}}
+		p.Peers = []peermsg.Peer{{Node: "lvs2", ConfigDigest: running.Digest(), Last: p.Now}}
 		taken := FindTaken(t.Context(), test.network, running, next)
 		advert := vrrp.Packet{Version: 2, VRID: 52, Priority: 200, Interval: time.Second, Addresses: mail.VIPs()[:1]}
 		test.advert(&advert)
-		candidate := Candidate{Config: next, Preview: Preview{Inputs: p, Taken: taken}}
+		candidate := Candidate{Config: next, Inputs: p, Taken: taken}
 		errs, _ := judgeTaken(t.Context(), hearing(advert), candidate)
 		accepted := test.refused == "" && len(errs) == 0
 		refused := test.refused != "" && len(errs) == 1 && strings.Contains(errs[0].Message, test.refused)

@@ -82,10 +82,10 @@ func TestAddressOfAnotherHostIsNotAdded(t *testing.T) {
 	for name, test := range tests {
 		p := eligibility.Inputs{Now: time.Now(), Config: running}
 		if test.other != "" {
-			p.Peers = []peermsg.Peer{{Message: peermsg.Message{Node: "lvs2", ConfigDigest: test.other}, Last: p.Now}}
+			p.Peers = []peermsg.Peer{{Node: "lvs2", ConfigDigest: test.other, Last: p.Now}}
 		}
 		taken := FindTaken(t.Context(), test.network, running, next)
-		candidate := Candidate{Config: next, Preview: Preview{Inputs: p, Taken: taken}}
+		candidate := Candidate{Config: next, Inputs: p, Taken: taken}
 		errs, warnings := judgeTaken(t.Context(), hearing(), candidate)
 		if len(errs) != test.errs || len(warnings) != test.warnings {
 			t.Errorf("%s: errors %v and warnings %q, want %d and %d", name, errs, warnings, test.errs, test.warnings)

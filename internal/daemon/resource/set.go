@@ -112,7 +112,7 @@ func (s *Set) leftovers(next *config.Config, now time.Time) (all []*block) {
 	for _, b := range s.allBlocks() {
 		for r := range b.with(Exclusive) {
 			if rest, found := r.driver.Leftover(b.config, next); found && !r.stopped() {
-				left := &resource{driver: r.driver, task: task{Removes: true}}
+				left := &resource{driver: r.driver, Removes: true}
 				left.spec, _ = r.driver.Describe(&rest)
 				left.Set(Away, now)
 				all = append(all, &block{config: rest, resources: []*resource{left}})

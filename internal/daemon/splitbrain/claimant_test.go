@@ -19,7 +19,7 @@ func TestClaimantIsIdentifiedByItsOtherAddresses(t *testing.T) {
 	server := netip.MustParseAddr("192.0.2.11")
 	present := []netif.PresentAddress{
 		{Address: configtest.VIP},
-		{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.2/24")}},
+		{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.2/24")},
 	}
 	for _, cloud := range []bool{false, true} {
 		v := nodeview.View{Index: nodeview.NewIndex(configtest.Pair("lvs1")), Now: time.Now()}

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/alertlog"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
@@ -19,7 +18,7 @@ func TestOverrideThatHasJustEndedMayStillBeInTheLastMessage(t *testing.T) {
 		v := healthyView()
 		other := theBackup(v)
 		other.Overrides = []peermsg.Override{{Service: "web", Real: "192.0.2.11", What: "drain"}}
-		ended := desired.Override{Service: "web", Real: "192.0.2.11", Override: api.Override{At: noon.Add(-ago)}}
+		ended := desired.Override{Service: "web", Real: "192.0.2.11", At: noon.Add(-ago)}
 		v.Records = desired.Overrides{ended}
 		if got := v.unsharedOverrides(other); len(got) != want {
 			t.Errorf("%v after its end: %+v, want %d differences", ago, got, want)

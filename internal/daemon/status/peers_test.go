@@ -340,7 +340,7 @@ func TestTwoOtherDirectorsWithOneNameAreAProblem(t *testing.T) {
 
 func TestNodesMayDisagreeAboutADrainedServer(t *testing.T) {
 	v := healthyView()
-	v.Overrides = desired.Overrides{{Service: "web", Real: "192.0.2.11", Override: api.Override{What: api.OverrideDrain}}}
+	v.Overrides = desired.Overrides{{Service: "web", Real: "192.0.2.11", What: api.OverrideDrain}}
 	backup := theBackup(v)
 	for _, id := range []string{configtest.Web1, configtest.Web2} {
 		v.Health[id] = healthcheck.Verdict{Status: healthcheck.Up}

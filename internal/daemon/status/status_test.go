@@ -431,8 +431,8 @@ func TestLeftoverAddressIsShownWithItsOwnPrefix(t *testing.T) {
 		v := healthyView()
 		v.Speaker.Value.Routers[0].State = vrrp.Backup
 		v.Addresses.Value = []netif.PresentAddress{
-			{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.1/24")}},
-			{Address: netif.Address{Interface: ifname, Prefix: netip.MustParsePrefix("192.0.2.100/32")}},
+			{Interface: "eth0", Prefix: netip.MustParsePrefix("192.0.2.1/24")},
+			{Interface: ifname, Prefix: netip.MustParsePrefix("192.0.2.100/32")},
 		}
 		problems := strings.Join(v.Status().Problems, "\n")
 		if strings.Contains(problems, "ip address del 192.0.2.100/32") != shown {

@@ -59,11 +59,11 @@ func listenersOf(folder string, bound map[string]netip.AddrPort) (all []netip.Ad
 
 // parseStat parses the start of /proc/PID/stat, which is "PID (NAME) STATE". The name may contain any character.
 func parseStat(stat string) (name, state string) {
-	end := strings.LastIndex(stat, ") ")
-	if end < 0 {
+	head, tail, found := strings.CutLast(stat, ") ")
+	if !found {
 		return "", ""
 	}
-	_, name, _ = strings.Cut(stat[:end], "(")
-	state, _, _ = strings.Cut(stat[end+len(") "):], " ")
+	_, name, _ = strings.Cut(head, "(")
+	state, _, _ = strings.Cut(tail, " ")
 	return name, state
 }

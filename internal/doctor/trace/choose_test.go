@@ -199,7 +199,7 @@ func TestChoice(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			s := ipvsctl.LiveService{Service: ipvsctl.Service{Scheduler: tt.scheduler}, Dests: tt.dests}
+			s := ipvsctl.LiveService{Scheduler: tt.scheduler, Dests: tt.dests}
 			tt.change(&s)
 			in := Input{
 				Input:       doctor.Input{Host: &facts.Host{}},

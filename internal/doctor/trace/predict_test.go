@@ -43,7 +43,7 @@ func mac(t *testing.T, text string) net.HardwareAddr {
 func master(t *testing.T, forward ipvsctl.Forward, port uint16) Input {
 	t.Helper()
 	held := func(prefix string) facts.Address {
-		return facts.Address{Address: netif.Address{Interface: "eth0", Prefix: netip.MustParsePrefix(prefix)}}
+		return facts.Address{Interface: "eth0", Prefix: netip.MustParsePrefix(prefix)}
 	}
 	host := &facts.Host{
 		Links:     []netif.Link{{Name: "lo", Loopback: true, Up: true}, {Name: "eth0", Up: true, MAC: mac(t, directorMAC)}},
@@ -90,7 +90,7 @@ func removeVIP(in *Input) { in.Host.Addresses = in.Host.Addresses[:1] }
 
 func dest(address string, port uint16, forward ipvsctl.Forward, weight uint32) ipvsctl.LiveDest {
 	key := ipvsctl.DestKey{Address: addr(address), Port: port}
-	return ipvsctl.LiveDest{Dest: ipvsctl.Dest{Key: key, Forward: forward, Weight: weight}}
+	return ipvsctl.LiveDest{Key: key, Forward: forward, Weight: weight}
 }
 
 func TestHops(t *testing.T) {

@@ -122,7 +122,7 @@ func (l *Ledger) Surplus(seq uint64, outcome Outcome) {
 func (l *Ledger) Mark(name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	p := &phase{Report: Report{Stream: l.stream, Phase: name}, first: l.next()}
+	p := &phase{Stream: l.stream, Phase: name, first: l.next()}
 	l.phases = append(l.phases, p)
 }
 

@@ -116,7 +116,7 @@ func TestRemoteProbeOpensConnectionsForTheReturn(t *testing.T) {
 	testenv.Must(t, err)
 	end := <-done
 	testenv.Must(t, end.err)
-	want := []report.Step{{Name: report.StepReturn, Lasting: report.Lasting{Opened: 2, Kept: 2}}}
+	want := []report.Step{{Name: report.StepReturn, Opened: 2, Kept: 2}}
 	if !reflect.DeepEqual(got.Steps, want) {
 		t.Errorf("steps: %+v, want %+v", got.Steps, want)
 	}

@@ -7,7 +7,7 @@ import (
 
 func TestReportShowsConnectionsOfEachStep(t *testing.T) {
 	r := sample()
-	r.Clients.Steps = []Step{{Name: StepReturn, Lasting: Lasting{Opened: 10, Kept: 5, Broken: 5, Reset: 3, Hanging: 2}}}
+	r.Clients.Steps = []Step{{Name: StepReturn, Opened: 10, Kept: 5, Broken: 5, Reset: 3, Hanging: 2}}
 	var page strings.Builder
 	if err := r.HTML(&page); err != nil {
 		t.Fatal(err)
@@ -31,7 +31,7 @@ func TestOnlyConnectionsThatMustSurviveFailADrill(t *testing.T) {
 	results := map[bool]Result{false: Passed, true: Failed}
 	for mustSurvive, want := range results {
 		r := goodReport()
-		r.Clients.Steps = []Step{{Lasting: Lasting{Opened: 1, Broken: 1, Reset: 1}, MustSurvive: mustSurvive}}
+		r.Clients.Steps = []Step{{Opened: 1, Broken: 1, Reset: 1, MustSurvive: mustSurvive}}
 		if got, reason := r.Judge(); got != want {
 			t.Errorf("must survive: %v: %s (%s), want %s", mustSurvive, got, reason, want)
 		}

@@ -22,7 +22,7 @@ func librariesOf(t *testing.T, program string) []string {
 	}
 	var files []string
 	for line := range strings.Lines(string(out)) {
-		for _, word := range strings.Fields(line) {
+		for word := range strings.FieldsSeq(line) {
 			if strings.HasPrefix(word, "/") {
 				files = append(files, word)
 			}

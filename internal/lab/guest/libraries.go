@@ -32,7 +32,7 @@ func (f Files) addLibraries(path string) error {
 	if err != nil {
 		return fmt.Errorf("finding the libraries of %s: %w: %s", path, err, out)
 	}
-	for _, word := range strings.Fields(string(out)) {
+	for word := range strings.FieldsSeq(string(out)) {
 		if strings.HasPrefix(word, "/") {
 			f[word] = word
 		}

@@ -153,10 +153,10 @@ func variables() int {
 // links adds interfaces and a queueing discipline whose modules the kernel must load on demand.
 func links() int {
 	all := []netlink.Link{
-		&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Name: "d0"}},
-		&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "v0"}, PeerName: "v1"},
-		&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "b0"}},
-		&netlink.Iptun{LinkAttrs: netlink.LinkAttrs{Name: "t0"}, Local: []byte{127, 0, 0, 1}, Remote: []byte{127, 0, 0, 2}},
+		&netlink.Dummy{Name: "d0"},
+		&netlink.Veth{Name: "v0", PeerName: "v1"},
+		&netlink.Bridge{Name: "b0"},
+		&netlink.Iptun{Name: "t0", Local: []byte{127, 0, 0, 1}, Remote: []byte{127, 0, 0, 2}},
 	}
 	for _, link := range all {
 		if err := netlink.LinkAdd(link); err != nil {

@@ -134,7 +134,7 @@ func newAddress(link Link, prefix netip.Prefix, attrs Attributes, tag addressTag
 	if prefix.Addr().Is6() {
 		// Always deprecated, so that connections of this host do not use an address that can
 		// move, unless their program selects it (RFC 6724, rule 3).
-		lifetimes := nl.IfaCacheInfo{IfaCacheinfo: unix.IfaCacheinfo{Valid: math.MaxUint32, Prefered: 0}}
+		lifetimes := nl.IfaCacheInfo{Valid: math.MaxUint32, Prefered: 0}
 		add(unix.IFA_CACHEINFO, lifetimes.Serialize())
 	} else {
 		if broadcast.IsValid() && !broadcast.IsUnspecified() {

@@ -17,7 +17,7 @@ import (
 func newVeth(t *testing.T, name, peer string) (netlink.Link, netlink.Link) {
 	t.Helper()
 	testenv.Root(t)
-	pair := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: name}, PeerName: peer}
+	pair := &netlink.Veth{Name: name, PeerName: peer}
 	must(t, netlink.LinkAdd(pair))
 	t.Cleanup(func() { _ = netlink.LinkDel(pair) })
 	links := [2]netlink.Link{}

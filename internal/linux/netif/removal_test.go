@@ -8,7 +8,7 @@ import (
 
 func TestRemovalByHandKeepsTheHostReachable(t *testing.T) {
 	on := func(ifname, prefix string) PresentAddress {
-		return PresentAddress{Address: Address{Interface: ifname, Prefix: netip.MustParsePrefix(prefix)}}
+		return PresentAddress{Interface: ifname, Prefix: netip.MustParsePrefix(prefix)}
 	}
 	virtual := on("eth0", "192.0.2.101/24")
 	virtual.Proto = Protocol

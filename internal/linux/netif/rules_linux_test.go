@@ -67,9 +67,8 @@ func TestKernelSilences(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !can {
-		var unsupported *UnsupportedError
 		err := realServer.SetSilences(t.Context(), []Silence{one})
-		if !errors.As(err, &unsupported) {
+		if _, ok := errors.AsType[*UnsupportedError](err); !ok {
 			t.Errorf("error %v, want an UnsupportedError", err)
 		}
 		if testenv.Required("firewall") {

@@ -157,7 +157,7 @@ func needIPIP(t *testing.T) {
 
 func hasIPIP(t *testing.T) bool {
 	t.Helper()
-	probe := &netlink.Iptun{LinkAttrs: netlink.LinkAttrs{Name: "tunl0"}}
+	probe := &netlink.Iptun{Name: "tunl0"}
 	err := netlink.LinkAdd(probe)
 	return err == nil || errors.Is(err, unix.EEXIST)
 }

@@ -80,7 +80,7 @@ func (kernelLinks) addDummy(name string) error {
 }
 
 func device(index int) netlink.Link {
-	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}
+	return &netlink.Device{Index: index}
 }
 
 func (kernelLinks) remove(index int) error {

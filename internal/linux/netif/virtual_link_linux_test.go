@@ -145,7 +145,7 @@ func TestVirtualLinkReportsARPFilter(t *testing.T) {
 func TestVirtualLinkIsInTheVRFOfItsParent(t *testing.T) {
 	testenv.Root(t)
 	newVeth(t, "va", "vb")
-	vrf := &netlink.Vrf{LinkAttrs: netlink.LinkAttrs{Name: "red"}, Table: 100}
+	vrf := &netlink.Vrf{Name: "red", Table: 100}
 	err := netlink.LinkAdd(vrf)
 	testenv.Lacks(t, "vrf", err)
 	must(t, err)

@@ -186,8 +186,8 @@ func TestAddRoutingOnlyAdds(t *testing.T) {
 	to := func(prefix string) VirtualRoute {
 		return VirtualRoute{Destination: netip.MustParsePrefix(prefix), Interface: "eth0"}.withDefaults()
 	}
-	old := heldRule{VirtualRule: VirtualRule{Table: 1, Priority: 1}, ours: true}
-	foreign := heldRule{VirtualRule: VirtualRule{Table: 2, Priority: 2}, ours: false}
+	old := heldRule{Table: 1, Priority: 1, ours: true}
+	foreign := heldRule{Table: 2, Priority: 2, ours: false}
 	kernel := &fakeRouting{rules: []heldRule{old, foreign}}
 	director := Director{routingKernel: kernel}
 	fresh := Routing{

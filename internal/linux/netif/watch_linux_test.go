@@ -122,7 +122,7 @@ func TestWatchReportsEndOfTentativeAddress(t *testing.T) {
 
 func TestWatchIgnoresLeavingBridgePort(t *testing.T) {
 	link, _ := newVeth(t, "eth0", "eth0p")
-	bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}}
+	bridge := &netlink.Bridge{Name: "br0"}
 	must(t, netlink.LinkAdd(bridge))
 	t.Cleanup(func() { _ = netlink.LinkDel(bridge) })
 	events := startWatch(t)

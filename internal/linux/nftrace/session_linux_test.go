@@ -276,7 +276,7 @@ func traceAround(t *testing.T, change func(*Session) error) (traces []Trace, sto
 // udev gives each new interface another MAC address.
 func TestPacketIsTracedAfterItsReceiverGotAnotherAddress(t *testing.T) {
 	traces, err := traceAround(t, func(s *Session) error {
-		tap := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: s.receivers["eth0"].index}}
+		tap := &netlink.Device{Index: s.receivers["eth0"].index}
 		return netlink.LinkSetHardwareAddr(tap, net.HardwareAddr{2, 0, 0, 0, 0, 1})
 	})
 	if err != nil || len(traces) != 2 || traces[1].Test != 1 || !traces[1].Arrived() {
@@ -286,7 +286,7 @@ func TestPacketIsTracedAfterItsReceiverGotAnotherAddress(t *testing.T) {
 
 func TestPacketWithoutTraceFailsTheSession(t *testing.T) {
 	traces, err := traceAround(t, func(*Session) error {
-		return netlink.LinkSetDown(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}})
+		return netlink.LinkSetDown(&netlink.Device{Name: "eth0"})
 	})
 	if len(traces) != 1 || err == nil || err.Error() != "1 of 2 test packets left no trace" {
 		t.Errorf("got %d traces, %v, want the first one and an error for the second", len(traces), err)

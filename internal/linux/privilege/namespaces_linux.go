@@ -29,7 +29,7 @@ func buildHost() error {
 	if err := unix.Mount("", "/proc", "", unix.MS_PRIVATE, ""); err != nil {
 		return os.NewSyscallError("mount", err)
 	}
-	loopback := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo"}}
+	loopback := &netlink.Device{Name: "lo"}
 	if err := netlink.LinkSetUp(loopback); err != nil {
 		return fmt.Errorf("setting up lo: %w", err)
 	}

@@ -25,7 +25,7 @@ func (s Systemd) Survivors(ctx context.Context, unit string, stopped []string) s
 	}
 	text, _ := s.show(ctx, "--value", "--property="+property, unit) // Problem reports the error
 	var left []string
-	for _, started := range strings.Fields(text) {
+	for started := range strings.FieldsSeq(text) {
 		isService := path.Ext(started) == ".service"
 		if isService && !slices.Contains(stopped, started) {
 			left = append(left, started)

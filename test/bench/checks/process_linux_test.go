@@ -61,7 +61,7 @@ func startChecker(b *testing.B, environment ...string) *checkerProcess {
 	if err != nil {
 		b.Fatal(err)
 	}
-	c := &checkerProcess{observed: observed{tb: b, pid: cmd.Process.Pid}, director: link}
+	c := &checkerProcess{tb: b, pid: cmd.Process.Pid, director: link}
 	b.Cleanup(func() {
 		_ = cmd.Process.Signal(unix.SIGTERM)
 		_ = cmd.Wait()

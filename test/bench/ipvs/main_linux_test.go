@@ -34,7 +34,7 @@ func bulkNetns(b *testing.B) *testenv.Netns {
 	ns := testenv.NewNetns(b)
 	var err error
 	ns.Do(b, func() {
-		veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "lan"}, PeerName: "peer"}
+		veth := &netlink.Veth{Name: "lan", PeerName: "peer"}
 		err = errors.Join(
 			netlink.LinkAdd(veth),
 			testenv.SetUp("lan", "192.0.2.1/24"),
