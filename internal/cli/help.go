@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/haldir-lb/haldir/internal/cli/render"
 )
@@ -56,5 +57,13 @@ func usageWithoutExamples(cmd *cobra.Command) string {
 	examples := cmd.Example
 	defer func() { cmd.Example = examples }()
 	cmd.Example = ""
+	cmd.Flags().VisitAll(func(flag *pflag.Flag) {
+		if flag.Value.Type() == "bool" {
+			flag.Value = plainSwitch{flag.Value}
+		}
+	})
 	return cmd.UsageString()
 }
+
+// plainSwitch hides the IsBoolFlag method of a value, so that pflag lists --json and not --json[=true|false].
+type plainSwitch struct{ pflag.Value }
