@@ -35,8 +35,8 @@ func makePrintable(v reflect.Value) {
 			*address = address.WithZone(zone)
 			return
 		}
-		for _, field := range v.Fields() {
-			makePrintable(field)
+		for i := range v.NumField() {
+			makePrintable(v.Field(i))
 		}
 	case reflect.Slice:
 		if v.Len() > 0 {
