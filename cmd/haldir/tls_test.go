@@ -13,6 +13,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -33,7 +34,27 @@ func TestCheckAcceptsCertificateWithNegativeSerialNumber(t *testing.T) {
 	server.Listener = tls.NewListener(server.Listener, &tls.Config{Certificates: certificates})
 	server.Start()
 	defer server.Close()
+	probeTLS(t, server)
+}
 
+// Go prefers P-384 unless the main package says otherwise, and that costs a server several times as much as X25519.
+func TestCheckPrefersX25519ToP384(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.TLS = &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		cheap := slices.Index(hello.SupportedCurves, tls.X25519)
+		if cheap < 0 || cheap > slices.Index(hello.SupportedCurves, tls.CurveP384) {
+			t.Errorf("the check offers %v, want X25519 before P-384", hello.SupportedCurves)
+		}
+		return nil, nil
+	}}
+	server.StartTLS()
+	defer server.Close()
+	probeTLS(t, server)
+}
+
+// probeTLS runs haldir check --probe with a tls check that the server must pass.
+func probeTLS(t *testing.T, server *httptest.Server) {
+	t.Helper()
 	port := server.Listener.Addr().(*net.TCPAddr).Port
 	config := fmt.Sprintf(`
 [[vrrp]]
