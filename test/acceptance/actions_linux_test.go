@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/test/acceptance/internal/judge"
 )
@@ -112,7 +111,9 @@ func (c *cell) startDeadServer() {
 		for _, address := range slices.Repeat(c.inServedFamilies(c.service.Addr()), further) {
 			service := netip.AddrPortFrom(address, c.service.Port())
 			conn, err := c.outside.Dial(net.Dialer{Timeout: dialTimeout}, "tcp", service.String())
-			testenv.Must(c, err)
+			if err != nil {
+				break // the judge decides from the cell's clients whether the service should have worked
+			}
 			time.AfterFunc(c.rise()+c.margin(), func() { _ = conn.Close() })
 		}
 	}
