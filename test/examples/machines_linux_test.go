@@ -308,9 +308,6 @@ func (p *production) planned(name string, work func()) {
 // unplanned does work during which new connections may fail. It returns after they work again.
 func (p *production) unplanned(work func()) {
 	p.client.Kill()
-	// The kernel batches its sync messages for 2 s. If the work lost the news that earlier connections have closed, each
-	// later drain would wait five minutes for them.
-	time.Sleep(4 * time.Second)
 	work()
 	p.monitor.expect("curl -fsS -m 5 http://192.0.2.100/health", nil)
 	p.client = p.monitor.Start("bash -c " + quoted(testenv.Commands(p, "docs/production.md", "while sleep")))
