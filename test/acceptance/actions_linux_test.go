@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
 	"github.com/haldir-lb/haldir/test/acceptance/internal/judge"
 )
@@ -111,9 +112,10 @@ func (c *cell) startDeadServer() {
 		for _, address := range slices.Repeat(c.inServedFamilies(c.service.Addr()), further) {
 			service := netip.AddrPortFrom(address, c.service.Port())
 			conn, err := c.outside.Dial(net.Dialer{Timeout: dialTimeout}, "tcp", service.String())
-			if err != nil {
-				break // the judge decides from the cell's clients whether the service should have worked
+			if err != nil && c.layout.mayNotServe() {
+				break
 			}
+			testenv.Must(c, err)
 			time.AfterFunc(c.rise()+c.margin(), func() { _ = conn.Close() })
 		}
 	}

@@ -26,9 +26,16 @@ var caveats = []caveat{
 	{fits: has(threeEqual), objection: "the same priority as", excuses: nothing},
 	{fits: translatesBehindFirewall, objection: "the firewall may drop replies of", excuses: nothing},
 	{fits: has(vipOnBare), objection: "can't linger, because eth0 has no IPv4 address", excuses: youngConnections},
-	{fits: hasAll(jobTUN, vipOnSlash32), objection: "tun real servers of web from the VIP", excuses: everything},
-	{fits: hasAll(viaVMAC, bridged, stateful), objection: "br_netfilter marks", excuses: everything},
+	{fits: tunnelsFromVIP, objection: "tun real servers of web from the VIP", excuses: everything},
+	{fits: filtersBridgedVMAC, objection: "br_netfilter marks", excuses: everything},
 }
+
+func tunnelsFromVIP(l layout) bool { return hasAll(jobTUN, vipOnSlash32)(l) }
+
+func filtersBridgedVMAC(l layout) bool { return hasAll(viaVMAC, bridged, stateful)(l) }
+
+// mayNotServe reports whether one of the caveats that excuse everything fits the layout.
+func (l layout) mayNotServe() bool { return tunnelsFromVIP(l) || filtersBridgedVMAC(l) }
 
 // translatesBehindFirewall reports whether the firewall test needs a running haldir, which tracks the connections.
 func translatesBehindFirewall(l layout) bool {
