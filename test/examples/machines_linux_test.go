@@ -308,6 +308,7 @@ func (p *production) planned(name string, work func()) {
 // unplanned does work during which new connections may fail. It returns after they work again.
 func (p *production) unplanned(work func()) {
 	p.client.Kill()
+	p.awaitCloses()
 	work()
 	p.monitor.expect("curl -fsS -m 5 http://192.0.2.100/health", nil)
 	p.client = p.monitor.Start("bash -c " + quoted(testenv.Commands(p, "docs/production.md", "while sleep")))
@@ -382,6 +383,18 @@ func (p *production) awaitLearned() {
 	for client := range strings.FieldsSeq(p.monitor.run(ports)) {
 		p.web2.await("haldir connections | grep -wo "+client, client)
 	}
+}
+
+// awaitCloses waits until the backup has learned which connections have closed. If the master failed before that, the
+// backup would keep them open, which is one of the sync's limits, and later drains would wait for them.
+func (p *production) awaitCloses() {
+	const clients = `awk '$1 == "TCP" && $8 %s "ESTABLISHED" { print $2 ":" $3 }' /proc/net/ip_vs_conn`
+	p.Await("the backup to learn which connections have closed", func() (string, bool) {
+		closed := strings.Fields(p.web1.run(fmt.Sprintf(clients, "!=")))
+		open := strings.Fields(p.web2.run(fmt.Sprintf(clients, "==")))
+		stale := slices.DeleteFunc(open, func(client string) bool { return !slices.Contains(closed, client) })
+		return fmt.Sprint("it still has ", stale), len(stale) == 0
+	})
 }
 
 func (p *production) examineFailure() {
