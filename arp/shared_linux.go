@@ -59,7 +59,7 @@ func (l *sharedListener) subscribe(index int, sink func(Claim)) (claimListener, 
 		if err != nil {
 			return nil, err
 		}
-		_ = control(conn, enlargeBuffer) // needs CAP_NET_ADMIN, and the default is enough for most hosts
+		rawip.SetReadBuffer(conn, sharedBuffer)
 		l.socket = &sharedSocket{conn: conn, sinks: map[int][]*func(Claim){}, ended: make(chan struct{})}
 		go l.read(l.socket)
 	} else {
@@ -145,10 +145,6 @@ func receiveFrom(conn *packet.Conn, buf []byte) (int, *unix.SockaddrLinklayer, e
 		return 0, nil, fmt.Errorf("a packet socket has returned an address of type %T", from)
 	}
 	return n, link, nil
-}
-
-func enlargeBuffer(fd int) error {
-	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, sharedBuffer)
 }
 
 // onInterfaces narrows a filter to the frames of some interfaces, and drops frames of unknown VLANs like

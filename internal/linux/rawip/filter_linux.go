@@ -34,3 +34,11 @@ func Listen(ifi *net.Interface, kind packet.Type, etherType int, program []bpf.I
 	}
 	return packet.Listen(ifi, kind, etherType, &packet.Config{Filter: filter})
 }
+
+// SetReadBuffer sets the size of a socket's receive buffer, regardless of net.core.rmem_max. That needs CAP_NET_ADMIN,
+// and without it the socket keeps the default size.
+func SetReadBuffer(conn *packet.Conn, size int) {
+	if raw, err := conn.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, size) })
+	}
+}
