@@ -348,6 +348,36 @@ func TestDrainEndsWithTheLastConnection(t *testing.T) {
 	}
 }
 
+// The old master's kernel holds its last messages for 2 s, so they arrive after the clients have closed, and say that
+// the connections are open.
+func TestDrainAfterAHandoverOnlyWaitsForOpenConnections(t *testing.T) {
+	testenv.Long(t)
+	testenv.IPVS(t)
+	for forward, linger := range map[string]string{lab.ForwardDR: "30s", lab.ForwardNAT: "0s"} {
+		t.Run(forward, func(t *testing.T) {
+			k := newKeeping(t, keepingSetup{forward: forward, linger: linger, sync: true})
+			k.startBackup()
+			idle := k.open()
+			k.awaitSyncFlush()
+			brief := k.open()
+			k.requestFailover(k.d1)
+			k.awaitHolders(k.d2)
+			closeTalks(brief)
+			k.awaitSyncFlush()
+
+			k.awaitLearnedBy(k.d2, len(idle))
+			k.converse("after the handover", idle, 1)
+			closeTalks(idle)
+			server := k.realAddress("rs1", k.Spec.VIP()).String()
+			out, err := runCommand(timeoutContext(t, patience), k.d2, "drain", "kept", server, "--here", "--timeout", "20s")
+			if err != nil || !strings.Contains(out, "no connection was cut") {
+				t.Errorf("the drain of a server whose connections are closed: %s, %v", out, err)
+			}
+		})
+	}
+}
+
+// awaitLearnedBy waits until a node has learned so many established connections, and no more.
 func (k keeping) awaitLearnedBy(n *lab.Node, count int) {
 	k.t.Helper()
 	k.await(n.Name+" to learn the connections", func(context.Context) error {
@@ -356,7 +386,7 @@ func (k keeping) awaitLearnedBy(n *lab.Node, count int) {
 			table, err = os.ReadFile("/proc/thread-self/net/ip_vs_conn_sync")
 			return err
 		})
-		if err == nil && strings.Count(string(table), "ESTABLISHED SYNC") < count {
+		if err == nil && strings.Count(string(table), "ESTABLISHED SYNC") != count {
 			return fmt.Errorf("it has\n%s", table)
 		}
 		return err

@@ -107,6 +107,10 @@ func (k *Kernel) CopyConnections(ctx context.Context, c connsync.Copy) (int, err
 	return c.Send(ctx)
 }
 
+func (k *Kernel) WatchCloses(ctx context.Context) (func(ipvsctl.Connection) bool, error) {
+	return connsync.WatchCloses(ctx)
+}
+
 func (k *Kernel) SetMarks(ctx context.Context, rules []fwmark.Rule) (bool, error) {
 	return fwmark.Set(ctx, rules)
 }

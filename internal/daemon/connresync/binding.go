@@ -102,7 +102,7 @@ func (b *Binding) Select(c ipvsctl.Connection) (connsync.Service, bool) {
 		return l.Service, false
 	}
 	p, held := b.pools[l.key]
-	if !held || !connsync.IsFlow(c) {
+	if !held || l.Closed || !connsync.IsFlow(c) {
 		return l.Service, true
 	}
 	state := p.membershipOf(c.Dest)

@@ -48,9 +48,9 @@ func TestCopyFollowsWhenTheOtherTableLacksEntries(t *testing.T) {
 	for _, step := range steps {
 		v.Peers = []peermsg.Peer{{Message: step.message, Last: v.Now}}
 		var early, work Work
-		s, early = s.Advance(v)
+		s, early = s.Advance(v, false)
 		v.Now = v.Now.Add(settleTime)
-		s, work = s.Advance(v)
+		s, work = s.Advance(v, false)
 		if early.Send || work.Send != step.want {
 			t.Errorf("%s: %+v at once and %+v later, want a later copy: %v", step.name, early, work, step.want)
 		}
@@ -59,9 +59,9 @@ func TestCopyFollowsWhenTheOtherTableLacksEntries(t *testing.T) {
 
 func TestEachTakeoverBindsOnce(t *testing.T) {
 	v := viewOf(configtest.ConnectionSync("lvs1"), vrrp.Master)
-	s, first := Schedule{}.Advance(v)
-	_, second := s.Advance(v)
-	_, withoutSync := Schedule{}.Advance(viewOf(configtest.Pair("lvs1"), vrrp.Master))
+	s, first := Schedule{}.Advance(v, false)
+	_, second := s.Advance(v, false)
+	_, withoutSync := Schedule{}.Advance(viewOf(configtest.Pair("lvs1"), vrrp.Master), false)
 	if !first.Bind || second.Bind || withoutSync.Bind {
 		t.Errorf("the work is %+v, then %+v, and %+v without the sync", first, second, withoutSync)
 	}
@@ -75,13 +75,60 @@ func TestBindingIsRepeatedOnceAndThenWhileItIsUnsettled(t *testing.T) {
 		var seconds []int
 		for second := range 300 {
 			v.Now = v.Now.Add(time.Second)
-			if s, work = s.Advance(v); work.Bind {
+			if s, work = s.Advance(v, false); work.Bind {
 				s = s.Bound(v.Now, len(seconds) < unsettled)
 				seconds = append(seconds, second)
 			}
 		}
 		if want := []int{0, 5, 15, 35, 65, 95}[:max(2, unsettled+1)]; !slices.Equal(seconds, want) {
 			t.Errorf("with %d unsettled copies: %v, want %v", unsettled, seconds, want)
+		}
+	}
+}
+
+func TestNewMasterWatchesUntilNothingCanReviveAConnection(t *testing.T) {
+	for lingerSeconds, want := range map[int]int{0: 11, 30: 35} {
+		v := viewOf(configtest.ConnectionSync("lvs1"), vrrp.Master)
+		var s Schedule
+		var work Work
+		watched := 0
+		for second := range 100 {
+			v.Now = v.Now.Add(time.Second)
+			inTransit := second < lingerSeconds || second > 50 // the second time, it hasn't taken over
+			if s, work = s.Advance(v, inTransit); work.Bind {
+				s = s.Bound(v.Now, false)
+			}
+			if s.Watching() {
+				watched++
+			}
+		}
+		if watched != want {
+			t.Errorf("with a linger of %d s, it watches for %d s, want %d", lingerSeconds, watched, want)
+		}
+	}
+}
+
+func TestEveryCopyCorrectsRevivedEntries(t *testing.T) {
+	c := configtest.ConnectionSync("lvs1")
+	v := viewOf(c, vrrp.Master)
+	for _, revived := range []bool{false, true} {
+		selection := Select(v, desired.Lingering{}).Correcting(func(ipvsctl.Connection) bool { return revived })
+		binding := selection.Bind(v, nil)
+		entry := ipvsctl.Connection{
+			Protocol: ipvsctl.TCP,
+			Client:   netip.MustParseAddrPort("198.51.100.7:40000"),
+			Virtual:  c.Services[0].Listen[0],
+			State:    "ESTABLISHED",
+			Learned:  true,
+		}
+		sent, _ := selection.Any(entry)
+		bound, _ := binding.Select(entry)
+		corrected, picked := selection.Revived(entry)
+		if got := []bool{sent.Closed, bound.Closed, corrected.Closed, picked}; slices.Contains(got, !revived) {
+			t.Errorf("if revived is %v, the copies have %v", revived, got)
+		}
+		if binding.Unsettled == revived {
+			t.Errorf("if revived is %v and the real server is missing, Unsettled is %v", revived, binding.Unsettled)
 		}
 	}
 }
@@ -133,9 +180,9 @@ func TestNodeThatIsARealServerCopiesOnceMoreAsItLeaves(t *testing.T) {
 		if serves {
 			c.OwnServers = []netip.Addr{c.Services[0].Real[0].Address}
 		}
-		s, _ := Schedule{}.Advance(viewOf(c, vrrp.Master))
-		s, first := s.Advance(viewOf(c, vrrp.Leaving))
-		if _, second := s.Advance(viewOf(c, vrrp.Leaving)); first.Send != serves || second.Send {
+		s, _ := Schedule{}.Advance(viewOf(c, vrrp.Master), false)
+		s, first := s.Advance(viewOf(c, vrrp.Leaving), false)
+		if _, second := s.Advance(viewOf(c, vrrp.Leaving), false); first.Send != serves || second.Send {
 			t.Errorf("as a real server: %v, the work is %+v and then %+v", serves, first, second)
 		}
 	}
@@ -146,10 +193,10 @@ func TestNodeThatIsARealServerCopiesBeforeItIsPreempted(t *testing.T) {
 	c.OwnServers = []netip.Addr{c.Services[0].Real[0].Address}
 	v := viewOf(c, vrrp.Master)
 	v.Peers = []peermsg.Peer{{Routers: []peermsg.Router{{Name: "edge"}}, Last: v.Now}}
-	s, _ := Schedule{}.Advance(v)
+	s, _ := Schedule{}.Advance(v, false)
 	v.Peers[0].Routers[0].Preempts = true
-	s, first := s.Advance(v)
-	if _, second := s.Advance(v); !first.Send || second.Send {
+	s, first := s.Advance(v, false)
+	if _, second := s.Advance(v, false); !first.Send || second.Send {
 		t.Errorf("the work is %+v and then %+v, want one copy", first, second)
 	}
 }

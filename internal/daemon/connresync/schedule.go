@@ -8,6 +8,8 @@
 //   - [Schedule] decides when to make a copy, and [Selection] decides which entries it includes.
 //   - After a takeover, a node also sends a copy to its own kernel. That attaches the connections it learned as a
 //     backup to its real servers; see [Binding].
+//   - A sync message that's older than a client's FIN revives the closed connection, and a drain would wait for it. So a
+//     new master watches for closes while that can happen, and corrects those entries; see [Schedule.Watching].
 //   - [Census] and [Arrival] detect when the sync doesn't reach another node at all.
 //
 // An entry is a line in the IPVS connection table, and it's "learned" if it came from another node through the sync. A
@@ -33,6 +35,11 @@ import (
 // takes a second.
 const settleTime = 2 * time.Second
 
+// staleTime is how long to go on watching for closed connections once they're no longer in transit. The old master's
+// kernel holds its last messages for up to 3 s. It's longer than minBindPause, so that one watch covers both of the
+// copies that follow a takeover.
+const staleTime = minBindPause + time.Second
+
 // Schedule decides when to send the whole IPVS connection table, either to other nodes that may have missed connections
 // or to this node's own kernel after a takeover. It's immutable, so its methods return a new Schedule.
 type Schedule struct {
@@ -45,6 +52,8 @@ type Schedule struct {
 
 	bindDue   time.Time     // when to repeat the copy to this node's own kernel; zero for never
 	bindPause time.Duration // the delay before that repeat; zero until the first copy after a takeover has finished
+
+	watchUntil time.Time // when to stop watching for closed connections; zero if this node isn't watching
 }
 
 // receiver is what another node last reported about the things that affect its IPVS connection table. A change can mean
@@ -65,8 +74,8 @@ type Work struct {
 }
 
 // Advance updates the schedule from this node's roles and the other nodes' messages. It returns the new schedule and
-// the copies to start now.
-func (s Schedule) Advance(v nodeview.View) (Schedule, Work) {
+// the copies to start now. inTransit is true while both nodes forward connections, or a copy to this node is running.
+func (s Schedule) Advance(v nodeview.View, inTransit bool) (Schedule, Work) {
 	if v.Config.Sync == nil {
 		return Schedule{}, Work{}
 	}
@@ -113,8 +122,18 @@ func (s Schedule) Advance(v nodeview.View) (Schedule, Work) {
 	if work.Send {
 		next.Due = time.Time{}
 	}
+	if work.Bind || (s.Watching() && inTransit) {
+		next.watchUntil = v.Now.Add(staleTime)
+	} else if v.Now.Before(s.watchUntil) {
+		next.watchUntil = s.watchUntil
+	}
 	return next, work
 }
+
+// Watching reports whether the caller has to watch for connections that their clients close, because the old master's
+// messages or this node's own copies may still revive them. When that ends, the caller sends this node's kernel the
+// entries that Selection.Revived picks.
+func (s Schedule) Watching() bool { return !s.watchUntil.IsZero() }
 
 // The delay between repeated copies to this node's own kernel doubles each time, within these limits.
 const (

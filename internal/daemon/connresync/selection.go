@@ -19,6 +19,8 @@ type Selection struct {
 	// marked lists the firewall-mark services. The kernel's connection list doesn't show marks, so their connections
 	// are matched by address and port.
 	marked []listener
+	// revived reports whether an entry is established although its client has closed the connection. It may be nil.
+	revived func(ipvsctl.Connection) bool
 }
 
 // listener is a configured service on one of its listen addresses.
@@ -60,6 +62,20 @@ func Select(v nodeview.View, lingering desired.Lingering) Selection {
 // Empty reports whether no service is selected, so that there are no connections to copy.
 func (s Selection) Empty() bool { return len(s.byKey) == 0 }
 
+// Correcting returns a Selection that sends the entries for which revived is true as closed; see
+// connsync.WatchCloses.
+func (s Selection) Correcting(revived func(ipvsctl.Connection) bool) Selection {
+	s.revived = revived
+	return s
+}
+
+// Revived implements connsync.Copy.Select for the correction that ends a watch; see Schedule.Watching. It only picks
+// the entries that need correcting, so it can't revive any itself.
+func (s Selection) Revived(c ipvsctl.Connection) (connsync.Service, bool) {
+	l, found := s.copied(c)
+	return l.Service, found && l.Closed
+}
+
 // Any implements connsync.Copy.Select for a copy to the other nodes. It picks the selected services' connections,
 // whether they started on this node or were learned.
 func (s Selection) Any(c ipvsctl.Connection) (connsync.Service, bool) {
@@ -72,6 +88,7 @@ func (s Selection) Any(c ipvsctl.Connection) (connsync.Service, bool) {
 // templates.
 func (s Selection) copied(c ipvsctl.Connection) (listener, bool) {
 	l, found := s.find(c)
+	l.Closed = s.revived != nil && s.revived(c)
 	incomplete := c.Template() && l.engine
 	local := c.Dest.Addr().IsLoopback()
 	return l, found && !incomplete && !local

@@ -56,6 +56,33 @@ func TestMasterCopiesItsTableAroundAHandover(t *testing.T) {
 	})
 }
 
+func TestEachTakeoverEndsByCorrectingRevivedEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		segment := &applytest.Segment{}
+		p := startPairWith(t, func(n *testNode) {
+			n.host.Segment = segment
+			n.config.Sync = configtest.ConnectionSync("lvs1").Sync
+			// The entry isn't a learned one, so only the correction sends it to this node's own kernel.
+			n.host.ConnTable = []ipvsctl.Connection{{Protocol: ipvsctl.TCP, Virtual: n.config.Services[0].Listen[0]}}
+			n.host.ClientsClose = true
+		})
+		defer p.end()
+		master, backup := p.nodes["lvs1"], p.nodes["lvs2"]
+		for range 3 {
+			settle(time.Minute)
+			backup.host.Did()
+			_, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{})
+			testenv.Must(t, err)
+			master, backup = backup, master
+			settle(time.Minute)
+			calls := master.host.Did()
+			if n := strings.Count(strings.Join(calls, "\n"), "close 1 connections"); n != 1 {
+				t.Errorf("the new master has made %d corrections, want one: %q", n, calls)
+			}
+		}
+	})
+}
+
 func TestHandoverWaitsForASlowCopyOnlyForSomeTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		master, backup := startCopyingPair(t, time.Hour)

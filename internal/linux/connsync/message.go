@@ -18,6 +18,8 @@ type Service struct {
 	// MoveTo replaces the real server of a flow, unless it is zero. The entry then expires after a second, unless a
 	// packet uses it.
 	MoveTo netip.AddrPort
+	// Closed makes the message say that the client has closed the connection, whatever the entry's state is.
+	Closed bool
 }
 
 // Reset returns s changed so that the entry hands the flow's packets to this host unchanged. The host has no socket for
@@ -60,13 +62,17 @@ type state struct {
 	name     string
 }
 
-// established is the only state in which the kernel counts a connection as active.
-const established = "ESTABLISHED"
+const (
+	// established is the only state in which the kernel counts a connection as active.
+	established = "ESTABLISHED"
+	// finWait is the state of a half-closed connection, whose packets the kernel still forwards.
+	finWait = "FIN_WAIT"
+)
 
 // states has the numbers of the states that are worth a copy. A handshake is sent by the kernel when it ends.
 var states = map[state]uint16{
 	{ipvsctl.TCP, established}:  1,
-	{ipvsctl.TCP, "FIN_WAIT"}:   4,
+	{ipvsctl.TCP, finWait}:      4,
 	{ipvsctl.TCP, "TIME_WAIT"}:  5,
 	{ipvsctl.TCP, "CLOSE_WAIT"}: 7,
 	{ipvsctl.UDP, "UDP"}:        0,
@@ -99,6 +105,10 @@ func (m *message) add(c ipvsctl.Connection, s Service) bool {
 	}
 	flags := forwardFlags[s.Forward]
 	timeout := c.Expires + time.Second // the list rounds down
+	if s.Closed {
+		c.State = finWait
+		timeout = 0 // the receiver then uses its own timeout for that state
+	}
 	number, worthCopy := states[state{c.Protocol, c.State}]
 	switch {
 	case c.Template():

@@ -219,6 +219,15 @@ func TestCopyToSelfAssignsEntriesToTheirServer(t *testing.T) {
 		d.send(Copy{ToSelf: true, Select: all}) // it skips entries while the kernel deletes those of an earlier test
 		return active() == connections
 	})
+
+	closed := func(ipvsctl.Connection) (Service, bool) { return Service{Forward: ipvsctl.DR, Closed: true}, true }
+	testenv.Await(t, "the server to stop counting closed connections", func() bool {
+		d.send(Copy{ToSelf: true, Select: closed})
+		return active() == 0
+	})
+	if c := d.table()[0]; c.State != finWait || c.Expires > 2*time.Minute {
+		t.Errorf("a closed connection has the entry %+v, want the kernel's timeout for %s", c, finWait)
+	}
 }
 
 // The kernel's own messages leave a UDP flow with its first server.

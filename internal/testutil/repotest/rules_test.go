@@ -169,7 +169,7 @@ func TestSystemCallsAreMadeByNamedPackagesOnly(t *testing.T) {
 		"internal/doctor/trace", "internal/linux/vipprobe", "healthcheck", "internal/api",
 		"internal/drill/probe", "internal/drill/wire", "internal/linux/privilege", "internal/lab", "test",
 		"internal/linux/relay", "internal/linux/tcpconn", "internal/linux/memlock", "internal/linux/pidfd",
-		"internal/linux/conntrack",
+		"internal/linux/conntrack", "internal/linux/connsync",
 	}
 	for _, f := range tree(t) {
 		if f.test || under(f.dir, allowed...) {

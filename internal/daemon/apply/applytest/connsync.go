@@ -12,9 +12,13 @@ func (h *Host) CopyConnections(ctx context.Context, c connsync.Copy) (sent int, 
 	if err := syncx.Sleep(ctx, h.CopyTakes); err != nil {
 		return 0, err
 	}
+	closed := 0
 	err = h.Connections(ctx, func(entry ipvsctl.Connection) bool {
-		if _, wanted := c.Select(entry); wanted {
+		if service, wanted := c.Select(entry); wanted {
 			sent++
+			if service.Closed {
+				closed++
+			}
 		}
 		return true
 	})
@@ -23,5 +27,12 @@ func (h *Host) CopyConnections(ctx context.Context, c connsync.Copy) (sent int, 
 	if sent > 0 && !c.ToSelf {
 		h.recordLocked("copy %d connections", sent)
 	}
+	if closed > 0 && c.ToSelf {
+		h.recordLocked("close %d connections", closed)
+	}
 	return sent, err
+}
+
+func (h *Host) WatchCloses(ctx context.Context) (func(ipvsctl.Connection) bool, error) {
+	return func(ipvsctl.Connection) bool { return ctx.Err() == nil && h.ClientsClose }, nil
 }

@@ -38,6 +38,8 @@ type Host struct {
 
 	ConnTable []ipvsctl.Connection // the entries that Connections reports
 	CopyTakes time.Duration        // how long CopyConnections takes; set it before the Host is used
+	// ClientsClose makes a watch report every entry as revived. Set it before the Host is used.
+	ClientsClose bool
 
 	Mu sync.Mutex // guards the state of the host
 	Lingering
