@@ -63,7 +63,7 @@ type Host interface {
 	// sent. It's safe for concurrent use.
 	CopyConnections(ctx context.Context, c connsync.Copy) (sent int, err error)
 	// WatchCloses notes which connections their clients close until ctx is done; see connsync.WatchCloses.
-	WatchCloses(ctx context.Context) (revived func(ipvsctl.Connection) bool, err error)
+	WatchCloses(ctx context.Context) (connsync.Revived, error)
 	// SetMarks replaces haldir's nftables rules that set firewall marks, and reports whether anything changed.
 	SetMarks(ctx context.Context, rules []fwmark.Rule) (changed bool, err error)
 	// SetSNAT replaces haldir's source NAT rules, and reports whether anything changed.

@@ -107,7 +107,7 @@ func (k *Kernel) CopyConnections(ctx context.Context, c connsync.Copy) (int, err
 	return c.Send(ctx)
 }
 
-func (k *Kernel) WatchCloses(ctx context.Context) (func(ipvsctl.Connection) bool, error) {
+func (k *Kernel) WatchCloses(ctx context.Context) (connsync.Revived, error) {
 	return connsync.WatchCloses(ctx)
 }
 

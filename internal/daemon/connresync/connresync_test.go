@@ -111,8 +111,11 @@ func TestNewMasterWatchesUntilNothingCanReviveAConnection(t *testing.T) {
 func TestEveryCopyCorrectsRevivedEntries(t *testing.T) {
 	c := configtest.ConnectionSync("lvs1")
 	v := viewOf(c, vrrp.Master)
-	for _, revived := range []bool{false, true} {
-		selection := Select(v, desired.Lingering{}).Correcting(func(ipvsctl.Connection) bool { return revived })
+	v.Roles["edge"] = desired.Role{State: vrrp.Master, MasterSince: v.Now}
+	// If the client closed before this node's latest takeover, the other node may have seen it use the port again.
+	for revived, closedAt := range map[bool]time.Time{true: v.Now.Add(time.Second), false: v.Now.Add(-time.Second)} {
+		watch := func(_ ipvsctl.Connection, since time.Time) bool { return closedAt.After(since) }
+		selection := Select(v, desired.Lingering{}).Correcting(watch)
 		binding := selection.Bind(v, nil)
 		entry := ipvsctl.Connection{
 			Protocol: ipvsctl.TCP,
@@ -130,6 +133,18 @@ func TestEveryCopyCorrectsRevivedEntries(t *testing.T) {
 		if binding.Unsettled == revived {
 			t.Errorf("if revived is %v and the real server is missing, Unsettled is %v", revived, binding.Unsettled)
 		}
+	}
+}
+
+func TestNodeThatOnlyLingersCorrectsNothing(t *testing.T) {
+	c := configtest.ConnectionSync("lvs1")
+	v := viewOf(c, vrrp.Backup)
+	v.Roles["edge"] = desired.Role{State: vrrp.Backup, Since: v.Now}
+	lingering := desired.Lingering{Services: map[ipvsctl.ServiceKey]desired.KeptService{configtest.WebKey: {}}}
+	selection := Select(v, lingering).Correcting(func(ipvsctl.Connection, time.Time) bool { return true })
+	service, sent := selection.Any(ipvsctl.Connection{Protocol: ipvsctl.TCP, Virtual: c.Services[0].Listen[0]})
+	if !sent || service.Closed {
+		t.Errorf("the copy has %+v, %v, although this node doesn't see the clients' SYNs", service, sent)
 	}
 }
 

@@ -8,8 +8,8 @@
 //   - [Schedule] decides when to make a copy, and [Selection] decides which entries it includes.
 //   - After a takeover, a node also sends a copy to its own kernel. That attaches the connections it learned as a
 //     backup to its real servers; see [Binding].
-//   - A sync message that's older than a client's FIN revives the closed connection, and a drain would wait for it. So a
-//     new master watches for closes while that can happen, and corrects those entries; see [Schedule.Watching].
+//   - A sync message that's older than a client's FIN revives the closed connection, and a drain would wait for it.
+//     So a new master watches for closes while that can happen, and corrects those entries; see [Schedule.Watching].
 //   - [Census] and [Arrival] detect when the sync doesn't reach another node at all.
 //
 // An entry is a line in the IPVS connection table, and it's "learned" if it came from another node through the sync. A
@@ -74,7 +74,7 @@ type Work struct {
 }
 
 // Advance updates the schedule from this node's roles and the other nodes' messages. It returns the new schedule and
-// the copies to start now. inTransit is true while both nodes forward connections, or a copy to this node is running.
+// the copies to start now. inTransit is true while both nodes forward connections, or Work.Bind hasn't finished.
 func (s Schedule) Advance(v nodeview.View, inTransit bool) (Schedule, Work) {
 	if v.Config.Sync == nil {
 		return Schedule{}, Work{}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
@@ -18,9 +19,8 @@ type Selection struct {
 	byKey map[ipvsctl.ServiceKey]listener
 	// marked lists the firewall-mark services. The kernel's connection list doesn't show marks, so their connections
 	// are matched by address and port.
-	marked []listener
-	// revived reports whether an entry is established although its client has closed the connection. It may be nil.
-	revived func(ipvsctl.Connection) bool
+	marked  []listener
+	revived connsync.Revived // may be nil
 }
 
 // listener is a configured service on one of its listen addresses.
@@ -32,6 +32,9 @@ type listener struct {
 	// engine is true if the service uses a persistence engine. Its persistence templates then contain data that the
 	// kernel's connection list doesn't show, so they can't be copied.
 	engine bool
+	// masterSince is when this node became the VIP's master, and so began to get all of its packets. It's zero if the
+	// service only lingers here, or if its VIP is anycast.
+	masterSince time.Time
 }
 
 // Select returns the services whose traffic passes through this node, because it holds their VIP or lingers on it.
@@ -41,7 +44,8 @@ func Select(v nodeview.View, lingering desired.Lingering) Selection {
 	for listen, s := range config.Listeners(v.Config.Services) {
 		key := desired.ServiceKey(*s, listen)
 		_, lingers := lingering.Services[key]
-		if !lingers && !v.Roles[s.Router(listen)].Holds() {
+		role := v.Roles[s.Router(listen)]
+		if !lingers && !role.Holds() {
 			continue
 		}
 		l := listener{
@@ -50,6 +54,8 @@ func Select(v nodeview.View, lingering desired.Lingering) Selection {
 			protocol: desired.ProtocolOf(s),
 			ranges:   s.RangesAt(listen),
 			engine:   s.Attributes.PersistenceEngine != "",
+
+			masterSince: role.MasterSince,
 		}
 		selection.byKey[key] = l
 		if s.FWMark != 0 {
@@ -62,9 +68,8 @@ func Select(v nodeview.View, lingering desired.Lingering) Selection {
 // Empty reports whether no service is selected, so that there are no connections to copy.
 func (s Selection) Empty() bool { return len(s.byKey) == 0 }
 
-// Correcting returns a Selection that sends the entries for which revived is true as closed; see
-// connsync.WatchCloses.
-func (s Selection) Correcting(revived func(ipvsctl.Connection) bool) Selection {
+// Correcting returns a Selection that sends the revived entries of this node's VIPs as closed.
+func (s Selection) Correcting(revived connsync.Revived) Selection {
 	s.revived = revived
 	return s
 }
@@ -88,7 +93,7 @@ func (s Selection) Any(c ipvsctl.Connection) (connsync.Service, bool) {
 // templates.
 func (s Selection) copied(c ipvsctl.Connection) (listener, bool) {
 	l, found := s.find(c)
-	l.Closed = s.revived != nil && s.revived(c)
+	l.Closed = s.revived != nil && !l.masterSince.IsZero() && s.revived(c, l.masterSince)
 	incomplete := c.Template() && l.engine
 	local := c.Dest.Addr().IsLoopback()
 	return l, found && !incomplete && !local

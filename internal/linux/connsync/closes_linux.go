@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"time"
 
 	"github.com/mdlayher/packet"
 	"golang.org/x/net/bpf"
@@ -16,9 +17,8 @@ import (
 )
 
 const (
-	// maxSegments limits the CPU time and memory of one watch, even in a SYN flood. A site that gets near it has far more
-	// than MaxEntries connections in its table.
-	maxSegments = MaxEntries
+	// maxSegments limits the CPU time and memory of one watch, even in a SYN flood.
+	maxSegments = 200_000
 	// segmentBuffer is the size of each socket's receive buffer. It holds a few thousand segments.
 	segmentBuffer = 4 << 20
 	// snapLength covers the longest IPv4 header and the TCP flags.
@@ -36,10 +36,9 @@ const (
 // WatchCloses notes which TCP connections their clients close, from now until ctx is done. The kernel can't be asked,
 // because any sync message overwrites an entry's state, even with an older one.
 //
-// The function revived reports whether an entry is established although its client has closed the connection. It's safe
-// for concurrent use. A missed SYN could make a new connection look closed, so revived is always false once the watch
-// has ended, has missed a segment, or has read maxSegments of them.
-func WatchCloses(ctx context.Context) (revived func(ipvsctl.Connection) bool, err error) {
+// A missed SYN could make a new connection look closed, so the result is always false once the watch has ended, has
+// missed a segment, or has read maxSegments of them.
+func WatchCloses(ctx context.Context) (Revived, error) {
 	w, err := watchCloses(ctx, maxSegments)
 	if err != nil {
 		return nil, fmt.Errorf("watching for closed connections: %w", err)
@@ -55,13 +54,13 @@ type closeWatch struct {
 	end     context.CancelFunc // closes the sockets
 
 	mu     sync.Mutex
-	closed map[flow]bool // nil once the watch has given up
-	budget int           // how many more segments it may read
+	closed map[flow]time.Time // when the FIN or RST arrived; nil once the watch has given up
+	budget int                // how many more segments it may read
 }
 
 func watchCloses(ctx context.Context, budget int) (*closeWatch, error) {
 	ctx, end := context.WithCancel(ctx)
-	w := &closeWatch{end: end, closed: make(map[flow]bool), budget: budget}
+	w := &closeWatch{end: end, closed: make(map[flow]time.Time), budget: budget}
 	for _, etherType := range []int{rawip.EtherIPv4, rawip.EtherIPv6} {
 		socket, err := rawip.Listen(&net.Interface{Index: 0}, packet.Datagram, etherType, opensAndCloses(etherType))
 		if err != nil {
@@ -128,7 +127,7 @@ func (w *closeWatch) note(segment []byte) {
 	if p.Payload[flagsAt]&tcpSYN != 0 {
 		delete(w.closed, f)
 	} else {
-		w.closed[f] = true
+		w.closed[f] = time.Now()
 	}
 }
 
@@ -137,13 +136,13 @@ func (w *closeWatch) giveUp() {
 	w.end()
 }
 
-func (w *closeWatch) revived(c ipvsctl.Connection) bool {
+func (w *closeWatch) revived(c ipvsctl.Connection, since time.Time) bool {
 	if c.Protocol != ipvsctl.TCP || c.State != established {
 		return false
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.closed[flow{c.Client, c.Virtual}] {
+	if !w.closed[flow{c.Client, c.Virtual}].After(since) {
 		return false
 	}
 	for _, socket := range w.sockets {

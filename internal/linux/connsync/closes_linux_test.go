@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/linux/rawip"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
@@ -77,34 +78,40 @@ func (w watched) reset(c connection) {
 	}
 }
 
+func (w watched) isRevived(entry ipvsctl.Connection) bool { return w.revived(entry, time.Time{}) }
+
 func (w watched) awaitRevived(what string, c connection, want bool) {
 	w.Helper()
-	testenv.Await(w, what, func() bool { return w.revived(c.entry) == want })
+	testenv.Await(w, what, func() bool { return w.isRevived(c.entry) == want })
 }
 
 func TestKernelShowsWhichConnectionsTheirClientsClose(t *testing.T) {
 	for _, address := range []string{"127.0.0.1:80", "[::1]:80"} {
 		w := newWatched(t, address, maxSegments)
 		var anyPort netip.AddrPort
-		open, closedByServer, closed, reset := w.connect(anyPort), w.connect(anyPort), w.connect(anyPort), w.connect(anyPort)
+		open, closedByServer := w.connect(anyPort), w.connect(anyPort)
+		closed, reset := w.connect(anyPort), w.connect(anyPort)
 		_, err := open.client.Write([]byte("data"))
 		testenv.Must(t, errors.Join(err, closedByServer.server.CloseWrite(), closed.client.CloseWrite()))
 		w.reset(reset)
 		w.awaitRevived("the FIN", closed, true)
 		w.awaitRevived("the RST", reset, true)
-		if w.revived(open.entry) || w.revived(closedByServer.entry) {
+		if w.isRevived(open.entry) || w.isRevived(closedByServer.entry) {
 			t.Errorf("%s: a connection counts as closed although its client may still send", address)
+		}
+		if w.revived(closed.entry, time.Now()) {
+			t.Errorf("%s: a FIN from before the VIP came back counts", address)
 		}
 		udp, closing := closed.entry, closed.entry
 		udp.Protocol = ipvsctl.UDP
 		closing.State = "TIME_WAIT"
-		if w.revived(udp) || w.revived(closing) {
+		if w.isRevived(udp) || w.isRevived(closing) {
 			t.Errorf("%s: an entry that isn't an established TCP connection counts as revived", address)
 		}
 
 		reused := w.connect(reset.entry.Client)
 		w.awaitRevived("a new connection from the same port to count as open", reused, false)
-		if !w.revived(closed.entry) {
+		if !w.isRevived(closed.entry) {
 			t.Errorf("%s: the watch has forgotten a connection", address)
 		}
 	}

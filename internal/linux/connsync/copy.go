@@ -2,6 +2,7 @@ package connsync
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
@@ -22,3 +23,8 @@ type Copy struct {
 	// Select returns the service of an entry, and whether the entry is sent.
 	Select func(ipvsctl.Connection) (Service, bool)
 }
+
+// Revived reports whether an entry is established although its client has closed the connection after the time since.
+// All of the connection's packets must have come to this host from then on, or the client may have used its port again
+// unnoticed. It's safe for concurrent use.
+type Revived func(c ipvsctl.Connection, since time.Time) bool

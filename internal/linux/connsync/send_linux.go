@@ -40,10 +40,12 @@ func (c Copy) Send(ctx context.Context) (sent int, err error) {
 	var sendErr error
 	listErr := ipvsnl.Connections(ctx, func(entry ipvsctl.Connection) bool {
 		listed++
-		if service, wanted := c.Select(entry); wanted {
+		service, wanted := c.Select(entry)
+		if wanted {
 			s.next.add(entry, service)
 		}
-		if s.next.full() {
+		// The rest of the list can take seconds, in which a client may use a closed connection's port again.
+		if s.next.full() || service.Closed {
 			sendErr = s.flush()
 		}
 		return sendErr == nil && listed <= MaxEntries

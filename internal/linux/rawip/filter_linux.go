@@ -39,6 +39,8 @@ func Listen(ifi *net.Interface, kind packet.Type, etherType int, program []bpf.I
 // and without it the socket keeps the default size.
 func SetReadBuffer(conn *packet.Conn, size int) {
 	if raw, err := conn.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, size) })
+		_ = raw.Control(func(fd uintptr) {
+			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, size)
+		})
 	}
 }

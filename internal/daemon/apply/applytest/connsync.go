@@ -2,6 +2,7 @@ package applytest
 
 import (
 	"context"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/linux/connsync"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
@@ -33,6 +34,6 @@ func (h *Host) CopyConnections(ctx context.Context, c connsync.Copy) (sent int, 
 	return sent, err
 }
 
-func (h *Host) WatchCloses(ctx context.Context) (func(ipvsctl.Connection) bool, error) {
-	return func(ipvsctl.Connection) bool { return ctx.Err() == nil && h.ClientsClose }, nil
+func (h *Host) WatchCloses(ctx context.Context) (connsync.Revived, error) {
+	return func(ipvsctl.Connection, time.Time) bool { return ctx.Err() == nil && h.ClientsClose }, nil
 }
