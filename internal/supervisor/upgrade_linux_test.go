@@ -254,7 +254,9 @@ func TestSupervisorBecomesTheNextProgramAndKeepsItsChildren(t *testing.T) {
 	}
 	director := a.awaitSuccessor(Director)
 	a.awaitSuccessor(Speaker) // wait for each process, because one that is replaced at once may not report its start
-	a.awaitSuccessor(Checker)
+	checker := a.awaitSuccessor(Checker)
+	// Until the supervisor reports its last child, it may still hold the copies of that child's sockets.
+	a.awaitChild("the director to be told of the checker", Checker, hasPID(checker))
 	firstReport := a.awaitEvent("the director to be told", isChildren)
 	first := childrenOf(t, firstReport)
 	// The supervisor also keeps the links between other processes open. Their messages must not wake it.
