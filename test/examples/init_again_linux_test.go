@@ -50,6 +50,7 @@ func TestTemplateFromTheErrorWorksOnBothNodes(t *testing.T) {
 	for _, h := range []host{web1, web2} {
 		h.Write(testsite.ConfigPath, strings.Replace(config, `interface = "eth0"`, line, 1), 0o644)
 		h.Start("haldir run")
+		web1.awaitVIP()
 	}
 	web2.await("haldir status", "OK: web1")
 }

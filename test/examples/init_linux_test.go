@@ -281,6 +281,7 @@ func TestForgottenPairKeyLeavesOneMaster(t *testing.T) {
 	web1.run("haldir init 2001:db8::100 web2")
 	web2.Write(testsite.ConfigPath, web1.run("cat "+testsite.ConfigPath), 0o644)
 	web1.Start("haldir run")
+	web1.awaitVIP()
 	web2.Start("haldir run")
 	web1.await("haldir status | grep -o 'copy the pair key'", "copy the pair key")
 	web2.await("haldir status", "OK: web1")
