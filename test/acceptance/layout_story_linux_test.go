@@ -86,7 +86,7 @@ func (c *cell) loseServer() {
 	if c.proxies() {
 		kill := func(h *host) { h.server.Kill() }
 		cost := c.lossOf(c.master, c.afterDeath()+c.skew())
-		c.loseMaster("the master's proxy dies", cost, kill, "it starts", (*host).startServer)
+		c.loseMaster("the master's proxy dies", cost, c.overlap(), kill, "it starts", (*host).startServer)
 		return
 	}
 	c.serverFails("a real server dies", c.afterDeath(), c.victim().server.Kill)
@@ -116,11 +116,14 @@ func (c *cell) crashMaster() {
 			c.Switches.Run(fmt.Sprintf(dropAdverts, c.takeover().Milliseconds()))
 		}
 	}
-	c.loseMaster("the master crashes", cost, crash, "it boots", (*host).boot)
+	c.loseMaster("the master crashes", cost, 0, crash, "it boots", (*host).boot)
 }
 
-// loseMaster plays a failure after which another node has to serve within cost.Outage, and then the repair.
-func (c *cell) loseMaster(failure string, cost judge.Cost, fail func(*host), recovery string, repair func(*host)) {
+// loseMaster plays a failure after which another node has to serve within cost.Outage, and then the repair. The
+// lost master may keep the VIP for overlap longer.
+func (c *cell) loseMaster(
+	failure string, cost judge.Cost, overlap time.Duration, fail func(*host), recovery string, repair func(*host),
+) {
 	lost := c.master
 	health := judge.Unsteady
 	if c.layout.has(twoNodes) {
@@ -133,7 +136,7 @@ func (c *cell) loseMaster(failure string, cost judge.Cost, fail func(*host), rec
 	if c.layout.has(jobNodes) {
 		replaced = replaced.without(lost)
 	}
-	c.failure(failure, cost, replaced.but(health).within(cost.Outage), func() { fail(lost) })
+	c.failure(failure, cost, replaced.but(health).within(cost.Outage+overlap), func() { fail(lost) })
 
 	repaired := c.back()
 	if c.layout.has(threeEqual) {

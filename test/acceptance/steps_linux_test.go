@@ -27,10 +27,7 @@ func (c *cell) failover() {
 }
 
 func (c *cell) failback() {
-	back := c.on(c.master)
-	if c.router().VMAC {
-		back = back.within(200 * time.Millisecond) // the old master serves the packets that are still on their way
-	}
+	back := c.on(c.master).within(c.overlap())
 	c.planned("failback", back, c.command(c.master, "haldir failback"))
 }
 

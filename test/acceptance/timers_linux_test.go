@@ -26,6 +26,15 @@ func (r recipe) skew() time.Duration {
 	return v.Interval * time.Duration(256-int(v.Priorities.Lowest())) / 256
 }
 
+// overlap returns how long a running master keeps the VIP after its successor has announced it. With a virtual MAC, it
+// serves the packets that are still on their way.
+func (r recipe) overlap() time.Duration {
+	if r.router().VMAC {
+		return 200 * time.Millisecond
+	}
+	return 0
+}
+
 // afterDeath returns how long the pair may take to replace a proxy or a real server that refuses connections.
 func (r recipe) afterDeath() time.Duration {
 	if r.tracksProcess() {
