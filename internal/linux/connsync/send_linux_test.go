@@ -230,6 +230,24 @@ func TestCopyToSelfAssignsEntriesToTheirServer(t *testing.T) {
 	}
 }
 
+// If a correction waited for the rest of the table, it could close a new connection from the same port.
+func TestCorrectionIsSentBeforeTheNextEntryIsRead(t *testing.T) {
+	const connections = 3 // they'd all fit in one message
+	a, b := newDirectors(t, netip.Addr{})
+	a.learn(idle(connections)...)
+	a.awaitEntries(connections)
+	corrected := make(map[netip.AddrPort]bool)
+	closed := func(c ipvsctl.Connection) (Service, bool) {
+		b.awaitEntries(len(corrected))
+		corrected[c.Client] = true
+		return Service{Forward: ipvsctl.DR, Closed: true}, true
+	}
+	testenv.Await(t, "a correction for each connection", func() bool {
+		a.send(Copy{Select: closed}) // it skips entries while the kernel deletes those of an earlier test
+		return len(corrected) == connections
+	})
+}
+
 // The kernel's own messages leave a UDP flow with its first server.
 func TestCopyReplacesTheServerOfAUDPFlow(t *testing.T) {
 	d, _ := newDirectors(t, netip.Addr{})
