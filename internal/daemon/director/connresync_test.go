@@ -1,10 +1,13 @@
 package director
 
 import (
+	"bytes"
+	"log/slog"
 	"net"
 	"net/netip"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,14 +24,17 @@ import (
 	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
-// startCopyingPair returns a pair with connection sync, whose master has one connection.
-func startCopyingPair(t *testing.T, copyTakes time.Duration) (master, backup *testNode) {
+// startCopyingPair returns a pair with connection sync, whose master has one connection. It calls prepare, which may be
+// nil, before it starts each node.
+func startCopyingPair(t *testing.T, prepare func(*testNode)) (master, backup *testNode) {
 	segment := &applytest.Segment{}
 	p := startPairWith(t, func(n *testNode) {
 		n.host.Segment = segment
 		n.config.Sync = configtest.ConnectionSync("lvs1").Sync
 		n.host.ConnTable = []ipvsctl.Connection{{Protocol: ipvsctl.TCP, Virtual: n.config.Services[0].Listen[0]}}
-		n.host.CopyTakes = copyTakes
+		if prepare != nil {
+			prepare(n)
+		}
 	})
 	return p.nodes["lvs1"], p.nodes["lvs2"]
 }
@@ -36,7 +42,7 @@ func startCopyingPair(t *testing.T, copyTakes time.Duration) (master, backup *te
 func TestMasterCopiesItsTableAroundAHandover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const copied = "copy 1 connections"
-		master, backup := startCopyingPair(t, 0)
+		master, backup := startCopyingPair(t, nil)
 		defer master.end()
 		defer backup.end()
 		if calls := backup.host.Did(); slices.Contains(calls, copied) {
@@ -58,16 +64,10 @@ func TestMasterCopiesItsTableAroundAHandover(t *testing.T) {
 
 func TestEachTakeoverEndsByCorrectingRevivedEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		segment := &applytest.Segment{}
-		p := startPairWith(t, func(n *testNode) {
-			n.host.Segment = segment
-			n.config.Sync = configtest.ConnectionSync("lvs1").Sync
-			// The entry isn't a learned one, so only the correction sends it to this node's own kernel.
-			n.host.ConnTable = []ipvsctl.Connection{{Protocol: ipvsctl.TCP, Virtual: n.config.Services[0].Listen[0]}}
-			n.host.ClientsClose = true
-		})
-		defer p.end()
-		master, backup := p.nodes["lvs1"], p.nodes["lvs2"]
+		// The entry isn't a learned one, so only the correction sends it to this node's own kernel.
+		master, backup := startCopyingPair(t, func(n *testNode) { n.host.ClientsClose = true })
+		defer master.end()
+		defer backup.end()
 		for range 3 {
 			settle(time.Minute)
 			backup.host.Did()
@@ -83,9 +83,32 @@ func TestEachTakeoverEndsByCorrectingRevivedEntries(t *testing.T) {
 	})
 }
 
+func TestTakeoverThatCannotWatchForClosesWarnsOnceAndCopiesAnyway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		master, backup := startCopyingPair(t, func(n *testNode) {
+			if n.config.Node == "lvs2" {
+				n.host.WatchError = syscall.EAFNOSUPPORT
+				n.log = slog.New(slog.NewTextHandler(&log, nil))
+			}
+		})
+		defer master.end()
+		defer backup.end()
+		_, err := master.director.backend.Failover(t.Context(), api.FailoverRequest{})
+		testenv.Must(t, err)
+		settle(time.Minute)
+		if calls := backup.host.Did(); !backup.holdsVIP() || !slices.Contains(calls, "copy 1 connections") {
+			t.Errorf("the new master should hold the VIP and copy its table, but its calls are %q", calls)
+		}
+		if n := strings.Count(log.String(), syscall.EAFNOSUPPORT.Error()); n != 1 {
+			t.Errorf("the log has the error %d times, want once:\n%s", n, log.String())
+		}
+	})
+}
+
 func TestHandoverWaitsForASlowCopyOnlyForSomeTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		master, backup := startCopyingPair(t, time.Hour)
+		master, backup := startCopyingPair(t, func(n *testNode) { n.host.CopyTakes = time.Hour })
 		defer master.end()
 		defer backup.end()
 		if !master.holdsVIP() {
@@ -144,7 +167,7 @@ func TestLingerLastsUnlessTheSuccessorHasTheConnections(t *testing.T) {
 
 func TestMasterWarnsWhileTheSyncDoesNotArrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		master, backup := startCopyingPair(t, 0)
+		master, backup := startCopyingPair(t, nil)
 		defer master.end()
 		defer backup.end()
 		client := netip.MustParseAddrPort("198.51.100.7:1")

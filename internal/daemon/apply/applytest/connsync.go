@@ -35,5 +35,8 @@ func (h *Host) CopyConnections(ctx context.Context, c connsync.Copy) (sent int, 
 }
 
 func (h *Host) WatchCloses(ctx context.Context) (connsync.Revived, error) {
+	if h.WatchError != nil {
+		return nil, h.WatchError
+	}
 	return func(ipvsctl.Connection, time.Time) bool { return ctx.Err() == nil && h.ClientsClose }, nil
 }

@@ -40,6 +40,7 @@ type Host struct {
 	CopyTakes time.Duration        // how long CopyConnections takes; set it before the Host is used
 	// ClientsClose makes a watch report every entry as revived. Set it before the Host is used.
 	ClientsClose bool
+	WatchError   error // makes WatchCloses fail; set it before the Host is used
 
 	Mu sync.Mutex // guards the state of the host
 	Lingering
