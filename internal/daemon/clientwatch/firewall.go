@@ -85,7 +85,7 @@ func (f *firewallTest) resultFor(ctx context.Context, now time.Time, packets []n
 //
 //   - If the rules have changed, a test is due, and f.pause grows. If not, f.pause goes back to zero.
 //   - An incomplete test is repeated once it's f.retry old, and f.retry grows. That delay doesn't hold up the test of a
-//     change, because tests can be incomplete for a long time, such as throughout a linger.
+//     change, because tests can be incomplete for a long time.
 //   - If the firewall was found to block clients (f.stopsClients), a test is due once the last one is maxRetest old.
 func (f *firewallTest) due(now time.Time, packets []nftrace.Packet, generation uint32) bool {
 	if !slices.Equal(packets, f.packets) || f.postponed > 0 || f.result.Busy {

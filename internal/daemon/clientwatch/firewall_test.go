@@ -61,7 +61,7 @@ func TestLastResultStandsInForAWhileBesideADoctor(t *testing.T) {
 	}
 }
 
-// A relay swallows some test packets, so every test is incomplete until the linger is over.
+// Tests can stay incomplete for a long time, such as while a kernel module is missing.
 func TestIncompleteTestsDoNotDelayTheTestOfAChange(t *testing.T) {
 	packets := []nftrace.Packet{{In: "eth0"}}
 	incomplete := &facts.Segment{Untraced: "2 of 11 test packets left no trace"}

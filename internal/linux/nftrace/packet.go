@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/linux/rawip"
+	"github.com/haldir-lb/haldir/internal/linux/relay"
 )
 
 const (
@@ -46,7 +47,7 @@ func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte)
 		Source:      p.Source.Addr(),
 		Destination: p.Destination.Addr(),
 		Protocol:    p.Protocol,
-		TTL:         maxHops,
+		TTL:         p.ttl(),
 		ID:          id,
 	}
 	if p.Part == TooBig {
@@ -58,6 +59,15 @@ func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte)
 		binary.BigEndian.PutUint16(payload[checksumAt:], packet.Checksum())
 	}
 	return etherType, packet.Encode()
+}
+
+// ttl returns the packet's TTL or hop limit. During a linger, the relay would take any packet but a first one for part
+// of the old master's connections and send it there, unless it seems to have been relayed already.
+func (p Packet) ttl() uint8 {
+	if p.Part == First {
+		return maxHops
+	}
+	return relay.RelayedTTL
 }
 
 // asTooBig turns an IP header into an ICMP error that quotes a reply to p.
