@@ -15,6 +15,7 @@ func TestNeedForConntrackSaysWhatItRestsOn(t *testing.T) {
 		byInterface = "iifname eth0 oifname outer accept; "
 		byAddress   = "ip saddr 192.0.2.0/24 ip daddr != 192.0.2.0/24 accept; "
 		byOther     = "iifname eth0 oifname other accept; "
+		invalid     = "ct state invalid drop; "
 	)
 	routeless := standInLayouts["a master without a route"]
 	serving := outerLayout{vip: outerBackup.vip, serves: true}
@@ -32,6 +33,8 @@ func TestNeedForConntrackSaysWhatItRestsOn(t *testing.T) {
 		"nor with a rule about addresses":  {outerBackup, byAddress, true, false, firewall.StandIn},
 		"nor as a real server":             {serving, byInterface, true, false, firewall.StandIn},
 		"unless no rule could help NAT":    {outerBackup, "", true, true, firewall.StandIn},
+		"or a rule comes too late to help": {outerBackup, invalid + byInterface, true, true, firewall.StandIn},
+		"but it may help if it's in time":  {outerBackup, byInterface + invalid, true, false, firewall.StandIn},
 		"a master has nothing to wait for": {routeless, byOther, true, true, firewall.StandIn},
 		"a network of its own leaves nothing to refute": {
 			outerLayout{vip: outerBackup.vip, own: "203.0.113.2/24"}, byInterface, false, false, firewall.NoBasis,

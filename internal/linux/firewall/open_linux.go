@@ -74,6 +74,8 @@ func readChains(ctx context.Context, wanted func(*nftables.Chain) bool) (Rules, 
 type Rules struct {
 	chains []*nftables.Chain
 	rules  map[nft.ChainID][][]expr.Any
+	// handles has the handle of each rule, in the same order as rules.
+	handles map[nft.ChainID][]uint64
 	// portSets has the name of a set in place of that of a chain.
 	portSets map[nft.ChainID]portSet
 }
@@ -92,7 +94,11 @@ var families = map[nftables.TableFamily]string{
 func isOurs(table *nftables.Table) bool { return strings.HasPrefix(table.Name, "haldir") }
 
 func readRules(conn *nftables.Conn, wanted func(*nftables.Chain) bool) (Rules, error) {
-	r := Rules{rules: make(map[nft.ChainID][][]expr.Any), portSets: make(map[nft.ChainID]portSet)}
+	r := Rules{
+		rules:    make(map[nft.ChainID][][]expr.Any),
+		handles:  make(map[nft.ChainID][]uint64),
+		portSets: make(map[nft.ChainID]portSet),
+	}
 	all, err := conn.ListChains()
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EINVAL) {
 		return r, nil // this kernel has no nftables
@@ -104,12 +110,13 @@ func readRules(conn *nftables.Conn, wanted func(*nftables.Chain) bool) (Rules, e
 		if families[c.Table.Family] == "" || isOurs(c.Table) || !wanted(c) {
 			continue
 		}
-		rules, err := nft.Rules(keyOf(c.Table, c.Name))
+		rules, handles, err := nft.Rules(keyOf(c.Table, c.Name))
 		if err != nil {
 			return r, err
 		}
 		r.chains = append(r.chains, c)
 		r.rules[keyOf(c.Table, c.Name)] = rules
+		r.handles[keyOf(c.Table, c.Name)] = handles
 		r.readPortSets(conn, c.Table, rules)
 	}
 	return r, nil

@@ -80,6 +80,13 @@ func TestOnlyRulesForOtherInterfacesThanLoopbackMakeADropDependOnTheInterface(t 
 		iptables + "-i eth1":                       true,
 		iptables + "-i eth1 -p tcp --dport 80":     true,
 		iptables + "-i eth1 -p tcp --dport 22":     false,
+
+		// A rule after the one that drops the packet makes no difference.
+		nft + "tcp dport 80 drop; " + nft + "iifname eth1 accept":  false,
+		nft + "iifname eth1 accept; " + nft + "tcp dport 80 drop":  true,
+		nft + "iifname eth0 drop; " + nft + "tcp dport 80 accept":  true,
+		iptables + "-i eth1; iptables-nft -I INPUT -p tcp -j DROP": false,
+		iptables + "-i eth1; iptables-nft -A INPUT -p tcp -j DROP": true,
 	}
 	for script, want := range tests {
 		s := newSite(t)

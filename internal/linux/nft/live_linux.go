@@ -118,7 +118,7 @@ func (s socket) readChains(table Table) (chains []Chain, err error) {
 			chain.Hook = *c.Hooknum
 			chain.Priority = *c.Priority
 		}
-		chain.Rules, err = s.rules(ChainID{Family: table.Family, Table: table.Name, Name: c.Name})
+		chain.Rules, _, err = s.rules(ChainID{Family: table.Family, Table: table.Name, Name: c.Name})
 		if err != nil {
 			return nil, err
 		}

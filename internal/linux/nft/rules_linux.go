@@ -9,26 +9,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Rules reads the expressions of each rule of a chain. A missing chain has no rules. An expression that cannot be
-// decoded is nil. Rules replaces Conn.GetRules of the library, which fails on such an expression, and on each
+// Rules reads the expressions and the handle of each rule of a chain. A missing chain has no rules. An expression that
+// cannot be decoded is nil. Rules replaces Conn.GetRules of the library, which fails on such an expression, and on each
 // expression that has a direction, as in "ct original".
-func Rules(chain ChainID) ([]Rule, error) {
+func Rules(chain ChainID) (rules []Rule, handles []uint64, err error) {
 	s, err := dial()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer s.close()
 	return s.rules(chain)
 }
 
-func (s socket) rules(chain ChainID) ([]Rule, error) {
+func (s socket) rules(chain ChainID) (rules []Rule, handles []uint64, err error) {
 	filter := map[uint16]string{unix.NFTA_RULE_TABLE: chain.Table, unix.NFTA_RULE_CHAIN: chain.Name}
 	all, err := s.dump(typeGetRule, chain.Family, filter)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	rules := make([]Rule, len(all))
+	rules, handles = make([]Rule, len(all)), make([]uint64, len(all))
 	for i, attributes := range all {
+		_, _ = binary.Decode(attribute(attributes, unix.NFTA_RULE_HANDLE), binary.BigEndian, &handles[i]) // always there
 		list := attribute(attributes, unix.NFTA_RULE_EXPRESSIONS)
 		elements, err := netlink.NewAttributeDecoder(list)
 		if err != nil {
@@ -38,7 +39,7 @@ func (s socket) rules(chain ChainID) ([]Rule, error) {
 			rules[i] = append(rules[i], decode(chain.Family, elements.Bytes()))
 		}
 	}
-	return rules, nil
+	return rules, handles, nil
 }
 
 // attribute returns the value of the first netlink attribute of a type, or nil.

@@ -105,7 +105,7 @@ func readPassage(family nftables.TableFamily, base string) (Tally, error) {
 // readCounters returns the packet counts of a chain that should have n counters. If it doesn't, the counts are zero and
 // the error is ErrNoCounter.
 func readCounters(chain nft.ChainID, n int) (packets []uint64, err error) {
-	rules, err := nft.Rules(chain)
+	rules, _, err := nft.Rules(chain)
 	if err != nil {
 		return make([]uint64, n), fmt.Errorf("reading the nftables table %s: %w", chain.Table, err)
 	}
