@@ -20,7 +20,7 @@ func (e *examination) mustEnableConntrack() bool {
 	isReliable := func(o outcome) bool { return o.entrance.ownNetwork }
 	reliableNeed := slices.ContainsFunc(needs, isReliable)
 	// If rules for the clients' interface may accept the real replies, the need isn't worth any risk to another service.
-	doubtfulNeed := !slices.ContainsFunc(needs, func(o outcome) bool { return !o.dependsOnFront() })
+	doubtfulNeed := !slices.ContainsFunc(needs, func(o outcome) bool { return !o.mayPassOnFront() })
 	for r, first := range all.opening {
 		untested := first.dropped() && first.unclear() && !all.exempt[r.to] // its later packets show nothing
 		outweighed := reliableNeed && !isReliable(first)

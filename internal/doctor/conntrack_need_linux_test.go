@@ -57,6 +57,35 @@ func TestNeedForConntrackSaysWhatItRestsOn(t *testing.T) {
 	}
 }
 
+// The test's reply is dropped before any rule about interfaces, but a real one is tracked by then and gets that far.
+func TestDropOfInvalidRepliesOnAStandInClosesNoPort(t *testing.T) {
+	testenv.HostOnly(t)
+	w := outerBackup.host(t, "dr")
+	withNAT(w, "203.0.113.100", "")
+	w.nft(`flush chain inet g c; table inet g { chain c {
+		ct state invalid drop; iifname eth0 oifname outer ct state established accept; }; }`)
+	found := w.inspect()
+	if len(found.Ports) == 0 {
+		t.Fatal("no port is tested")
+	}
+	for block, ports := range found.Ports {
+		if len(ports.Closed) > 0 {
+			t.Errorf("%s has the closed ports %v", block, ports.Closed)
+		}
+	}
+}
+
+func TestDropOfInvalidPacketsOnAStandInDoesNotOutweighAProvenNeed(t *testing.T) {
+	testenv.HostOnly(t)
+	w := outerBackup.host(t, "dr")
+	withNAT(w, "192.0.2.100", "")
+	w.nft(dropInputExcept("ct state established accept\nct state invalid drop\niifname eth0 accept\n" +
+		"iifname outer ip daddr 203.0.113.100 tcp dport 80 accept\n"))
+	if !w.inspect().NeedsConntrack {
+		t.Error("NAT doesn't get connection tracking")
+	}
+}
+
 func TestInspectionSaysWhichVIPsHadAStandIn(t *testing.T) {
 	testenv.HostOnly(t)
 	for _, layout := range []outerLayout{outerBackup, outerMaster} {

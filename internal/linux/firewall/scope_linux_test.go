@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"fmt"
 	"net/netip"
 	"testing"
 
@@ -80,13 +81,6 @@ func TestOnlyRulesForOtherInterfacesThanLoopbackMakeADropDependOnTheInterface(t 
 		iptables + "-i eth1":                       true,
 		iptables + "-i eth1 -p tcp --dport 80":     true,
 		iptables + "-i eth1 -p tcp --dport 22":     false,
-
-		// A rule after the one that drops the packet makes no difference.
-		nft + "tcp dport 80 drop; " + nft + "iifname eth1 accept":  false,
-		nft + "iifname eth1 accept; " + nft + "tcp dport 80 drop":  true,
-		nft + "iifname eth0 drop; " + nft + "tcp dport 80 accept":  true,
-		iptables + "-i eth1; iptables-nft -I INPUT -p tcp -j DROP": false,
-		iptables + "-i eth1; iptables-nft -A INPUT -p tcp -j DROP": true,
 	}
 	for script, want := range tests {
 		s := newSite(t)
@@ -94,6 +88,30 @@ func TestOnlyRulesForOtherInterfacesThanLoopbackMakeADropDependOnTheInterface(t 
 		s.Do(t, func() {
 			if got := traceOfRequest(t); got.ByInterface != want {
 				t.Errorf("%s: ByInterface = %v, want %v", script, got.ByInterface, want)
+			}
+		})
+	}
+}
+
+func TestInterfaceRulesAfterTheDropAreToldApart(t *testing.T) {
+	testenv.Tool(t, "nft")
+	testenv.Tool(t, "iptables-nft")
+	const nft = "nft 'table inet f { chain in { type filter hook input priority 0; policy drop; %s; }; }'"
+	tests := map[string]bool{
+		fmt.Sprintf(nft, "tcp dport 80 drop; iifname eth1 accept"):                      false,
+		fmt.Sprintf(nft, "iifname eth1 accept; tcp dport 80 drop"):                      true,
+		fmt.Sprintf(nft, "iifname eth0 drop; tcp dport 80 accept"):                      true,
+		fmt.Sprintf(nft, "iifname eth1 accept"):                                         true,
+		"iptables-nft -A INPUT -i eth1 -j ACCEPT; iptables-nft -I INPUT -p tcp -j DROP": false,
+		"iptables-nft -A INPUT -i eth1 -j ACCEPT; iptables-nft -A INPUT -p tcp -j DROP": true,
+	}
+	for script, earlier := range tests {
+		s := newSite(t)
+		s.run(script)
+		s.Do(t, func() {
+			if got := traceOfRequest(t); !got.ByInterface || got.ByEarlierInterface != earlier {
+				t.Errorf("%s: ByInterface = %v and ByEarlierInterface = %v, want true and %v",
+					script, got.ByInterface, got.ByEarlierInterface, earlier)
 			}
 		})
 	}
