@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/linux/rawip"
-	"github.com/haldir-lb/haldir/internal/linux/relay"
 )
 
 const (
@@ -27,7 +26,7 @@ var partFlags = map[Part]byte{First: flagSYN, Answer: flagSYN | flagACK, Later: 
 // encode returns the packet's Ethernet type and its bytes. The number identifies the packet in a trace; see numberOf.
 // The sequence lets our rules recognize it: all IP packets except ICMP contain it 8 octets after the IP header, and
 // TCP segments also contain it 4 octets after the IP header.
-func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte) {
+func (p Packet) encode(number int, sequence uint32, ttl uint8) (etherType uint16, b []byte) {
 	id := uint16(number + 1) // the kernel would replace an IP identification of zero
 	if p.Protocol == 0 {     // ARP
 		// The number is in the MAC address of the sender. No neighbor learns that MAC address, because the request
@@ -47,7 +46,7 @@ func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte)
 		Source:      p.Source.Addr(),
 		Destination: p.Destination.Addr(),
 		Protocol:    p.Protocol,
-		TTL:         p.ttl(),
+		TTL:         ttl,
 		ID:          id,
 	}
 	if p.Part == TooBig {
@@ -61,19 +60,10 @@ func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte)
 	return etherType, packet.Encode()
 }
 
-// ttl returns the packet's TTL or hop limit. During a linger, the relay would take any packet but a first one for part
-// of the old master's connections and send it there, unless it seems to have been relayed already.
-func (p Packet) ttl() uint8 {
-	if p.Part == First {
-		return maxHops
-	}
-	return relay.RelayedTTL
-}
-
 // asTooBig turns an IP header into an ICMP error that quotes a reply to p.
 func (p Packet) asTooBig(packet rawip.Packet, sequence uint32) rawip.Packet {
 	reply := Packet{Source: p.Destination, Destination: p.Source, Protocol: p.Protocol, Part: Later}
-	_, quoted := reply.encode(0, sequence)
+	_, quoted := reply.encode(0, sequence, maxHops)
 	noChecksum := []byte{0, 0}
 	mtu := []byte{0, 0, 0xff, 0xff} // it would narrow no path
 	protocol, typeAndCode := rawip.TooBig(packet.Destination)
