@@ -177,7 +177,9 @@ func (s *site) get(path string) step {
 		return conn, err
 	}
 	client := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
-	return step{name: "GET " + path, do: func() time.Duration {
+	// With the small config, the best of three single requests is one without a garbage collection, whereas with the
+	// large one, every request has at least one. An average includes them at both sizes.
+	return step{name: "GET " + path, repeats: growth, do: func() time.Duration {
 		response, err := client.Get("http://" + apiAddress + path)
 		testenv.Must(s.b, err)
 		_, err = io.Copy(io.Discard, response.Body)
@@ -193,6 +195,7 @@ func (s *site) get(path string) step {
 type step struct {
 	name    string
 	prepare func()               // isn't measured; may be nil
+	repeats int                  // if it's above 1, the cost is the average of so many calls of do
 	do      func() time.Duration // returns the CPU time that it took outside the daemons
 }
 
@@ -207,8 +210,12 @@ func (s *site) measure(steps ...step) {
 				step.prepare()
 			}
 			before := s.daemonCPU()
-			cpu := step.do()
-			cpu += s.daemonCPU() - before
+			repeats := max(1, step.repeats)
+			var cpu time.Duration
+			for range repeats {
+				cpu += step.do()
+			}
+			cpu = (cpu + s.daemonCPU() - before) / time.Duration(repeats)
 			if round == 0 || cpu < costs[i].cpu {
 				costs[i] = cost{command: step.name, cpu: cpu, running: len(s.daemons) > 0}
 			}
