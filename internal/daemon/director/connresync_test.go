@@ -101,7 +101,7 @@ func TestTakeoverThatCannotWatchForClosesWarnsOnceAndCopiesAnyway(t *testing.T) 
 			t.Errorf("the new master should hold the VIP and copy its table, but its calls are %q", calls)
 		}
 		if n := strings.Count(log.String(), syscall.EAFNOSUPPORT.Error()); n != 1 {
-			t.Errorf("the log has the error %d times, want once:\n%s", n, log.String())
+			t.Errorf("the log shows the error %d times, want once:\n%s", n, log.String())
 		}
 	})
 }
