@@ -148,9 +148,8 @@ func TestAFailoverWaitsForALinkThatHasJustFlapped(t *testing.T) {
 			return err
 		}
 		d2 := status.Directors[0]
-		inStateFor := d2.Routers[0].For.Duration()
-		fromBeforeFlap := inStateFor > time.Since(up)+time.Second
-		if fromBeforeFlap {
+		inStateFor := d2.Routers[0].For.Duration() + d2.Age.Duration() // For is as of the last message
+		if d2.Routers[0].State != vrrpstate.Backup || inStateFor > time.Since(down) {
 			return errors.New("its last report is older")
 		}
 		return nil
