@@ -2,7 +2,6 @@ package stories
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -150,7 +149,7 @@ func TestAFailoverWaitsForALinkThatHasJustFlapped(t *testing.T) {
 		d2 := status.Directors[0]
 		inStateFor := d2.Routers[0].For.Duration() + d2.Age.Duration() // For is as of the last message
 		if d2.Routers[0].State != vrrpstate.Backup || inStateFor > time.Since(down) {
-			return errors.New("its last report is older")
+			return fmt.Errorf("d1 has seen d2 as %v for %v, want backup since the flap", d2.Routers[0].State, inStateFor)
 		}
 		return nil
 	})
