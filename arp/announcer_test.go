@@ -97,21 +97,15 @@ func startOnFakeLAN(t *testing.T, log *bytes.Buffer) (a *Announcer, lan *fakeLAN
 	}
 }
 
-// passTime advances the fake clock, and waits until the announcer is idle.
-func passTime(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
-}
-
 func on(ifname, addr string) Target { return Target{ifname, netip.MustParseAddr(addr)} }
 
 func TestAnnouncerSendsBothFormsAtOnceAndOnSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, lan, stop := startOnFakeLAN(t, &bytes.Buffer{})
 		defer stop()
-		passTime(time.Second)
+		synctest.Sleep(time.Second)
 		a.Set(map[Target]Schedule{on("eth0", "192.0.2.1"): {Burst: 2, Spacing: 100 * ms}})
-		passTime(time.Second)
+		synctest.Sleep(time.Second)
 		want := []string{
 			"1s eth0 request 192.0.2.1", "1s eth0 reply 192.0.2.1",
 			"1.1s eth0 request 192.0.2.1", "1.1s eth0 reply 192.0.2.1",
@@ -120,9 +114,9 @@ func TestAnnouncerSendsBothFormsAtOnceAndOnSchedule(t *testing.T) {
 			t.Errorf("frames (-want +got):\n%s", diff)
 		}
 		a.Repeat()
-		passTime(50 * ms)
+		synctest.Sleep(50 * ms)
 		a.Set(nil)
-		passTime(time.Second)
+		synctest.Sleep(time.Second)
 		want = append(want, "2s eth0 request 192.0.2.1", "2s eth0 reply 192.0.2.1")
 		if diff := cmp.Diff(want, lan.frames); diff != "" {
 			t.Errorf("frames after the address was removed during a repetition (-want +got):\n%s", diff)
@@ -138,7 +132,7 @@ func TestAnnouncerAdvertisesIPv6Addresses(t *testing.T) {
 		a.Set(map[Target]Schedule{
 			on("eth0", "2001:db8::1"): {Burst: 2, Spacing: 100 * ms, Again: time.Second, Refresh: time.Minute},
 		})
-		passTime(63 * time.Second)
+		synctest.Sleep(63 * time.Second)
 		want := []string{
 			"0s eth0 advertisement 2001:db8::1", "100ms eth0 advertisement 2001:db8::1",
 			"1s eth0 advertisement 2001:db8::1", "1.1s eth0 advertisement 2001:db8::1",
@@ -165,7 +159,7 @@ func TestSetBeforeRunIsKeptAndNeverBlocks(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go func() { _ = a.Run(ctx) }()
-		passTime(time.Second)
+		synctest.Sleep(time.Second)
 		want := []string{"0s eth0 request 192.0.2.99", "0s eth0 reply 192.0.2.99"}
 		if diff := cmp.Diff(want, lan.frames); diff != "" {
 			t.Errorf("frames: the last set counts (-want +got):\n%s", diff)
@@ -183,7 +177,7 @@ func TestBrokenInterfaceDoesNotAffectOthers(t *testing.T) {
 			on("eth0", "192.0.2.1"):    {Burst: 1},
 			on("eth1", "198.51.100.1"): {Burst: 2, Spacing: 100 * ms},
 		})
-		passTime(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		want := []string{"0s eth0 request 192.0.2.1", "0s eth0 reply 192.0.2.1"}
 		if !slices.Equal(lan.frames, want) {
 			t.Errorf("frames %q, want %q", lan.frames, want)
@@ -206,7 +200,7 @@ func TestBrokenInterfaceDoesNotAffectOthers(t *testing.T) {
 		lan.frames = nil
 		lan.mu.Unlock()
 		lan.setError("eth1", nil)
-		passTime(time.Second)
+		synctest.Sleep(time.Second)
 		if len(lan.frames) != 4 {
 			t.Errorf("frames %q after the interface came, want both rounds of its burst", lan.frames)
 		}
@@ -226,10 +220,10 @@ func TestSetRetriesFailedInterface(t *testing.T) {
 		lan.setError("eth0", errors.New("down"))
 		first := map[Target]Schedule{on("eth0", "192.0.2.1"): {Burst: 1}}
 		a.Set(first)
-		passTime(100 * ms)
+		synctest.Sleep(100 * ms)
 		lan.setError("eth0", nil)
 		a.Set(first)
-		passTime(0)
+		synctest.Sleep(0)
 		want := []string{"100ms eth0 request 192.0.2.1", "100ms eth0 reply 192.0.2.1"}
 		if !slices.Equal(lan.frames, want) {
 			t.Errorf("frames %q, want %q", lan.frames, want)
@@ -242,11 +236,11 @@ func TestAPortIsReopenedWhenItsInterfaceWasReplaced(t *testing.T) {
 		a, lan, stop := startOnFakeLAN(t, &bytes.Buffer{})
 		defer stop()
 		a.Set(map[Target]Schedule{on("eth0", "192.0.2.1"): {Burst: 1, Refresh: 10 * time.Second}})
-		passTime(time.Second)
+		synctest.Sleep(time.Second)
 		lan.mu.Lock()
 		lan.stale = true
 		lan.mu.Unlock()
-		passTime(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		if lan.opened != 2 || lan.closed != 1 {
 			t.Errorf("opened %d, closed %d; want 2 and 1", lan.opened, lan.closed)
 		}
@@ -254,7 +248,7 @@ func TestAPortIsReopenedWhenItsInterfaceWasReplaced(t *testing.T) {
 			t.Errorf("frames %q, want 6: the second round is sent again on the new port", lan.frames)
 		}
 		a.Set(nil)
-		passTime(0)
+		synctest.Sleep(0)
 		if lan.closed != 2 {
 			t.Errorf("closed %d ports when no target is left, want 2", lan.closed)
 		}
@@ -266,11 +260,11 @@ func TestAFailureInTheMiddleOfARoundRepeatsTheRound(t *testing.T) {
 		a, lan, stop := startOnFakeLAN(t, &bytes.Buffer{})
 		defer stop()
 		a.Set(map[Target]Schedule{on("eth0", "192.0.2.1"): {Burst: 2, Spacing: 100 * ms}})
-		passTime(50 * ms)
+		synctest.Sleep(50 * ms)
 		lan.setError("eth0", errors.New("network is down"))
-		passTime(100 * ms)
+		synctest.Sleep(100 * ms)
 		lan.setError("eth0", nil)
-		passTime(time.Second)
+		synctest.Sleep(time.Second)
 		status, err := a.Status(t.Context())
 		if err != nil {
 			t.Errorf("status: %v", err)
@@ -299,15 +293,15 @@ func TestExpectedInterfaceIsOpenedBeforeItHasATarget(t *testing.T) {
 		lan.setError("eth1", errors.New("not there yet"))
 		a.Expect("eth0")
 		a.Expect("eth1")
-		passTime(0)
+		synctest.Sleep(0)
 		a.Set(nil)
-		passTime(time.Minute)
+		synctest.Sleep(time.Minute)
 		if lan.opened != 1 || lan.closed != 0 {
 			t.Errorf("opened %d, closed %d; want eth0 open", lan.opened, lan.closed)
 		}
 		lan.setError("eth1", nil)
 		a.Set(map[Target]Schedule{on("eth0", "192.0.2.1"): {Burst: 1}, on("eth1", "192.0.2.2"): {Burst: 1}})
-		passTime(0)
+		synctest.Sleep(0)
 		if lan.opened != 2 || len(lan.frames) != 4 {
 			t.Errorf("opened %d, frames %q; want 2, and both announced at once", lan.opened, lan.frames)
 		}
@@ -323,15 +317,15 @@ func TestRenewAnnouncesAfterChangeOfMACAddress(t *testing.T) {
 			on("eth0", "192.0.2.1"): {Burst: 1, Refresh: time.Minute, MovingMAC: true},
 			on("eth1", "192.0.2.2"): {Burst: 1, Refresh: time.Minute, MovingMAC: true},
 		})
-		passTime(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		lan.frames = nil
 		a.Renew("eth0", nil) // its MAC address is the same
-		passTime(time.Second)
+		synctest.Sleep(time.Second)
 		lan.mu.Lock()
 		lan.stale = true
 		lan.mu.Unlock()
 		a.Renew("eth0", nil)
-		passTime(time.Second)
+		synctest.Sleep(time.Second)
 		if diff := cmp.Diff([]string{"11s eth0 reply 192.0.2.1"}, lan.frames); diff != "" {
 			t.Errorf("frames (-want +got):\n%s", diff)
 		}
@@ -360,7 +354,7 @@ func TestLateAnnouncementsWaitForSure(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() { ended <- a.Run(ctx) }()
 		a.Set(map[Target]Schedule{kept: twice, lost: twice})
-		passTime(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		cancel()
 		if err := <-ended; err != nil {
 			t.Error(err)

@@ -63,11 +63,6 @@ func (h *harness) lastVerdict() Verdict {
 	return all[len(all)-1]
 }
 
-func (h *harness) advance(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
-}
-
 func TestRunnerSpreadsTheChecksOfManyTargets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const count, every = 1000, 10 * time.Second
@@ -86,7 +81,7 @@ func TestRunnerSpreadsTheChecksOfManyTargets(t *testing.T) {
 			targets = append(targets, target(id))
 		}
 		h.Set(targets, nil)
-		h.advance(every + firstWithin)
+		synctest.Sleep(every + firstWithin)
 		h.stop()
 
 		first := 0
@@ -119,7 +114,7 @@ func TestRunnerKeepsItsPhaseThroughEqualSets(t *testing.T) {
 		})
 		for range 100 {
 			h.Set([]Target{target("a")}, nil)
-			h.advance(time.Second)
+			synctest.Sleep(time.Second)
 		}
 		h.stop()
 		if n := starts.Load(); n < 10 || n > 12 {
@@ -190,7 +185,7 @@ func TestAHangingCheckIsBoundedAndDisturbsNoOther(t *testing.T) {
 		})
 		deaf := target("deaf", func(t *Target) { t.Fall = 1 })
 		h.Set([]Target{deaf, target("other")}, nil)
-		h.advance(firstWithin + time.Second + abandonAfter)
+		synctest.Sleep(firstWithin + time.Second + abandonAfter)
 		var got Verdict
 		for _, v := range h.verdicts() {
 			if v.ID == "deaf" {
@@ -200,7 +195,7 @@ func TestAHangingCheckIsBoundedAndDisturbsNoOther(t *testing.T) {
 		if got.Status != Down || got.Reason != ReasonTimeout {
 			t.Errorf("verdict = %+v, want down by timeout", got)
 		}
-		h.advance(100 * time.Second)
+		synctest.Sleep(100 * time.Second)
 		if n := others.Load(); n < 10 {
 			t.Errorf("the other target was checked %d times in 100 s, want 11", n)
 		}
@@ -220,7 +215,7 @@ func TestRunEndsTheChecksInFlight(t *testing.T) {
 			return refuse
 		})
 		h.Set([]Target{target("a"), target("b")}, nil)
-		h.advance(firstWithin)
+		synctest.Sleep(firstWithin)
 		took := h.stop()
 		if took != 0 {
 			t.Errorf("Run took %s to end", took)
@@ -247,7 +242,7 @@ func TestRunDoesNotWaitForChecksThatIgnoreCancel(t *testing.T) {
 			targets = append(targets, target(fmt.Sprint(i)))
 		}
 		h.Set(targets, nil)
-		h.advance(firstWithin)
+		synctest.Sleep(firstWithin)
 		took := h.stop()
 		if took != abandonAfter {
 			t.Errorf("Run took %s to end, want %s", took, abandonAfter)
@@ -267,7 +262,7 @@ func TestPanickingCheckerDoesNotAffectOthers(t *testing.T) {
 			return pass
 		})
 		h.Set([]Target{target("bad"), target("good")}, nil)
-		h.advance(firstWithin)
+		synctest.Sleep(firstWithin)
 		got, err := h.Snapshot(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -332,10 +327,10 @@ func TestRunnerLogsAWarningOnce(t *testing.T) {
 			mu.Lock()
 			result = r
 			mu.Unlock()
-			h.advance(time.Minute)
+			synctest.Sleep(time.Minute)
 		}
 		h.Set([]Target{target("a")}, nil)
-		h.advance(time.Minute)
+		synctest.Sleep(time.Minute)
 		become(Result{Outcome: Inconclusive, Reason: ReasonCannot, Detail: "no such file"})
 		become(pass)
 		if last := h.lastVerdict(); last.Warning || last.Status != Up {

@@ -44,7 +44,7 @@ func startWatched(t *testing.T) *watched {
 		return Result{Outcome: Pass, Watch: w.event}
 	})
 	w.Set([]Target{target("a")}, nil)
-	w.advance(time.Minute)
+	synctest.Sleep(time.Minute)
 	w.checks.Store(0)
 	return w
 }
@@ -56,7 +56,7 @@ func TestEventBringsOneCheckForwardAndKeepsFall(t *testing.T) {
 		w.broken.Store(true)
 		happened := time.Now()
 		w.event.happens <- nil
-		w.advance(time.Minute)
+		synctest.Sleep(time.Minute)
 		if v := w.lastVerdict(); v.Status != Down || v.Since.Sub(happened) != 2*target("a").Every {
 			t.Errorf("the target is %s after %s, want down at the third check", v.Status, v.Since.Sub(happened))
 		}
@@ -69,7 +69,7 @@ func TestConstantEventsAtMostDoubleTheChecks(t *testing.T) {
 		defer w.stop()
 		close(w.event.happens)
 		const intervals = 100
-		w.advance(intervals * target("a").Every)
+		synctest.Sleep(intervals * target("a").Every)
 		if checks := w.checks.Load(); checks > 2*intervals+earlyBurst+1 {
 			t.Errorf("%d checks ran in %d intervals", checks, intervals)
 		}
@@ -81,7 +81,7 @@ func TestWatchThatFailsLeavesTheRegularChecks(t *testing.T) {
 		w := startWatched(t)
 		defer w.stop()
 		w.event.happens <- errors.ErrUnsupported
-		w.advance(10 * target("a").Every)
+		synctest.Sleep(10 * target("a").Every)
 		if checks, waiting := w.checks.Load(), w.event.waiting.Load(); checks < 9 || checks > 11 || waiting > 0 {
 			t.Errorf("%d checks ran in 10 intervals, and %d watches wait", checks, waiting)
 		}

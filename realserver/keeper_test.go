@@ -132,8 +132,7 @@ func TestKeeperRunsWithoutOptionalFields(t *testing.T) {
 // advance lets time pass.
 func (k *keeperBench) advance(d time.Duration) {
 	k.takeTurn()
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }
 
 // sendEvent reports a change of a link or an address.

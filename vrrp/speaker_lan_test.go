@@ -248,8 +248,7 @@ func (w *world) injectAdvert(from netip.Addr, ttl uint8, interval time.Duration,
 		w.Fatal(err)
 	}
 	w.lan.Inject(vrrp.Datagram{Source: from, Destination: vrrp.Group, TTL: ttl, Payload: m})
-	time.Sleep(2 * time.Millisecond) // packets that arrive closer together are read together
-	synctest.Wait()
+	synctest.Sleep(2 * time.Millisecond) // packets that arrive closer together are read together
 }
 
 // RFC 9568, 7.1: other addresses or another interval are logged, not dropped.
@@ -469,8 +468,7 @@ func TestStuckLogDelaysNothing(t *testing.T) {
 			s.Link("eth0", false)
 			s.Link("eth0", true)
 		}
-		time.Sleep(10 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second)
 		const (
 			atStart    = 1
 			afterFlaps = 1000

@@ -65,8 +65,7 @@ func TestVeryManyRoutersAdvertiseInBatches(t *testing.T) {
 				}
 			}
 			w.startNode("n", alpha, alpha6).setRouters(routers...)
-			time.Sleep(8 * time.Second)
-			synctest.Wait()
+			synctest.Sleep(8 * time.Second)
 
 			w.mu.Lock()
 			defer w.mu.Unlock()

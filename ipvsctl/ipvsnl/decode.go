@@ -58,7 +58,7 @@ func (v value) checkLength(n int) error {
 }
 
 // decodeFixed reads a value with a fixed size.
-func decodeFixed[T any](v value, size int, read func([]byte) T, to *T) error {
+func (v value) decodeFixed[T any](size int, read func([]byte) T, to *T) error {
 	if err := v.checkLength(size); err != nil {
 		return err
 	}
@@ -68,11 +68,11 @@ func decodeFixed[T any](v value, size int, read func([]byte) T, to *T) error {
 
 func (v value) u8(to *uint8) error {
 	firstByte := func(b []byte) uint8 { return b[0] }
-	return decodeFixed(v, 1, firstByte, to)
+	return v.decodeFixed(1, firstByte, to)
 }
-func (v value) u16(to *uint16) error  { return decodeFixed(v, 2, binary.NativeEndian.Uint16, to) }
-func (v value) be16(to *uint16) error { return decodeFixed(v, 2, binary.BigEndian.Uint16, to) }
-func (v value) u32(to *uint32) error  { return decodeFixed(v, 4, binary.NativeEndian.Uint32, to) }
+func (v value) u16(to *uint16) error  { return v.decodeFixed(2, binary.NativeEndian.Uint16, to) }
+func (v value) be16(to *uint16) error { return v.decodeFixed(2, binary.BigEndian.Uint16, to) }
+func (v value) u32(to *uint32) error  { return v.decodeFixed(4, binary.NativeEndian.Uint32, to) }
 
 // counter reads 32 or 64 bits.
 func (v value) counter(to *uint64) error {

@@ -308,7 +308,7 @@ const interfaceLegal = "an interface name of 1 to 15 characters without slashes 
 // iface reads the name of an interface.
 func (t *table) iface() field[string] {
 	parse := func(name string) (string, problem) { return name, checkInterface(name) }
-	return read[string](t, "interface", parsed[string]{interfaceLegal, parse})
+	return t.read[string]("interface", parsed[string]{interfaceLegal, parse})
 }
 
 // checkInterface returns what is wrong with an interface name, by the rules of the

@@ -32,12 +32,12 @@ func Changes(old, next *config.Config) []string {
 			c.value(label+": interface", "", a.Interface, b.Interface)
 		}
 	}
-	pairByName(&c, routers, old.VRRP, next.VRRP, compareRouters)
-	compareBlocks(&c, groups, syncGroupKeys, old.SyncGroups, next.SyncGroups)
-	compareBlocks(&c, anycast, anycastKeys, old.Anycast, next.Anycast)
+	c.pairByName(routers, old.VRRP, next.VRRP, compareRouters)
+	c.compareBlocks(groups, syncGroupKeys, old.SyncGroups, next.SyncGroups)
+	c.compareBlocks(anycast, anycastKeys, old.Anycast, next.Anycast)
 	was, now := config.Different(old, next)
-	compareBlocks(&c, services, serviceKeys, was, now)
-	compareBlocks(&c, connectionSync, connectionSyncKeys, asList(old.Sync), asList(next.Sync))
+	c.compareBlocks(services, serviceKeys, was, now)
+	c.compareBlocks(connectionSync, connectionSyncKeys, asList(old.Sync), asList(next.Sync))
 	c.value("ipvs: expire_quiescent_template", "", !old.KeepQuiescentTemplates, !next.KeepQuiescentTemplates)
 	c.keys("ipvs timeouts", timeoutKeys, &old.Timeouts, &next.Timeouts)
 	c.keys("checks", marksKeys, old, next)
@@ -93,12 +93,12 @@ func (c *changes) parts(label, key string, old, next any) {
 			c.table(label+":", a.Kind, canonicalTracker(*a), canonicalTracker(*b))
 		}
 		labels := labeler[config.Tracker]{label + ": tracker %s", (*config.Tracker).Name}
-		pairByName(c, labels, old, next.([]config.Tracker), compare)
+		c.pairByName(labels, old, next.([]config.Tracker), compare)
 	case []config.Check:
 		c.checks(label, old, next.([]config.Check))
 	case []config.Real:
 		labels := labeler[config.Real]{label + ": real server %s", (*config.Real).String}
-		compareBlocks(c, labels, realKeys, old, next.([]config.Real))
+		c.compareBlocks(labels, realKeys, old, next.([]config.Real))
 	default:
 		c.value(label+": "+key, "", old, next)
 	}
@@ -116,7 +116,7 @@ func (c *changes) checks(label string, old, next []config.Check) {
 		return fmt.Sprintf(" %s of port %d", k.Type, k.Port)
 	}
 	labels := labeler[config.Check]{label + ": check%s", name}
-	pairByName(c, labels, old, next, func(label string, a, b *config.Check) {
+	c.pairByName(labels, old, next, func(label string, a, b *config.Check) {
 		c.table(label+":", b.Type, canonicalRealCheck(*a), canonicalRealCheck(*b))
 	})
 }
@@ -268,15 +268,15 @@ type labeler[T any] struct {
 func (l labeler[T]) label(name string) string { return strings.Replace(l.format, "%s", name, 1) }
 
 // compareBlocks compares two lists of blocks with pairByName. It compares matching blocks by the keys of section s.
-func compareBlocks[T any](c *changes, labels labeler[T], s *section, old, next []T) {
-	pairByName(c, labels, old, next, func(label string, a, b *T) {
+func (c *changes) compareBlocks[T any](labels labeler[T], s *section, old, next []T) {
+	c.pairByName(labels, old, next, func(label string, a, b *T) {
 		c.keys(label, s, a, b)
 	})
 }
 
 // pairByName matches the elements of two lists by name. It reports elements that are in only one list, and compares the
 // matching pairs. Elements with the same name are matched in order.
-func pairByName[T any](c *changes, labels labeler[T], old, next []T, compare func(label string, a, b *T)) {
+func (c *changes) pairByName[T any](labels labeler[T], old, next []T, compare func(label string, a, b *T)) {
 	unmatched := make(map[string][]*T) // the elements of old that have no partner yet, by name
 	for i := range old {
 		id := labels.name(&old[i])

@@ -136,7 +136,7 @@ const hostNameLegal = "a host name of up to 253 ASCII letters, digits, '.', '_',
 var hostNamePattern = lazyregexp.New(`^[\w.-]{1,253}$`)
 
 func (t *table) hostName(key string) field[string] {
-	return read[string](t, key, hostNameKind())
+	return t.read[string](key, hostNameKind())
 }
 
 func hostNameKind() parsed[string] {

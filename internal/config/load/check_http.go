@@ -158,9 +158,9 @@ func readTLSKeys(t *table) healthcheck.TLS {
 	sni := t.hostName("sni")
 	skip := t.boolean("skip_verify")
 	pem := matching("the absolute path of a PEM file", "not an absolute path", filepath.IsAbs)
-	ca := read[string](t, "ca", pem)
-	certificate := read[string](t, "certificate", pem)
-	key := read[string](t, "key", pem)
+	ca := t.read[string]("ca", pem)
+	certificate := t.read[string]("certificate", pem)
+	key := t.read[string]("key", pem)
 	if key.good && !certificate.set {
 		t.found.add(key.place, problem{message: "a key without its certificate", legal: "set certificate too"})
 	}

@@ -16,7 +16,7 @@ import (
 func isTemplate(text string) bool { return strings.Contains(text, "{{") }
 
 // read reads the value of a key.
-func read[T any](t *table, key string, k kind) field[T] {
+func (t *table) read[T any](key string, k kind) field[T] {
 	v, set := t.get(key)
 	if !set {
 		return field[T]{place: v.place}
@@ -30,7 +30,7 @@ func read[T any](t *table, key string, k kind) field[T] {
 // str reads a string that must not be a template.
 func (t *table) str(key, legal string) field[string] {
 	anyText := func(string) bool { return true }
-	return read[string](t, key, matching(legal, "", anyText))
+	return t.read[string](key, matching(legal, "", anyText))
 }
 
 // text reads any string, or a reference to a secret if the key allows that.
@@ -80,7 +80,7 @@ func (v value) checkLiteral(legal string) problem {
 }
 
 // name reads the name of a block or a node.
-func (t *table) name(key string) field[string] { return read[string](t, key, name()) }
+func (t *table) name(key string) field[string] { return t.read[string](key, name()) }
 
 func parseName(text string) (string, problem) {
 	if isName(text) {
@@ -113,13 +113,13 @@ func isName(s string) bool {
 }
 
 // choice reads one of several words.
-func (t *table) choice(key string, words oneOf) field[string] { return read[string](t, key, words) }
+func (t *table) choice(key string, words oneOf) field[string] { return t.read[string](key, words) }
 
-func (t *table) boolean(key string) field[bool] { return read[bool](t, key, boolean{}) }
+func (t *table) boolean(key string) field[bool] { return t.read[bool](key, boolean{}) }
 
 // number reads a whole number between low and high.
 func (t *table) number(key string, low, high int64) field[int64] {
-	return read[int64](t, key, integer{low, high})
+	return t.read[int64](key, integer{low, high})
 }
 
 // span is the range of a duration.
@@ -160,7 +160,7 @@ func (s span) inRange(d time.Duration) bool { return s.low <= d && d <= s.high }
 
 // duration reads a string such as "100ms" within s.
 func (t *table) duration(key string, s span) field[time.Duration] {
-	return read[time.Duration](t, key, s)
+	return t.read[time.Duration](key, s)
 }
 
 func parseDuration(text string, s span) (time.Duration, problem) {

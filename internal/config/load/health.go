@@ -64,7 +64,7 @@ func (l *loader) decodeTarget(c *table, owner checkOwner) (check config.Check, k
 	}
 	if owner != ofService {
 		target := parsed[netip.Addr]{targetLegal, parseTarget}
-		check.Address = read[netip.Addr](c, "address", target).value
+		check.Address = c.read[netip.Addr]("address", target).value
 	}
 	if kind.supportsViaVIP() && owner != ofTracker {
 		via := c.choice("via", []string{"real", "vip"})
@@ -79,7 +79,7 @@ func (l *loader) decodeTarget(c *table, owner checkOwner) (check config.Check, k
 	if slices.Contains(healthcheck.SourcedTypes(), kind.name) {
 		const sourceLegal = "an IP address or an interface of this host"
 		origin := matching(sourceLegal, "not an address and not an interface name", isSource)
-		from := read[string](c, "source", origin)
+		from := c.read[string]("source", origin)
 		check.Source = from.value
 		l.expectOnHost(from, check.Source, "all checks from it fail")
 	}

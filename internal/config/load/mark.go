@@ -79,7 +79,7 @@ func withinMaxRange(r config.Range) bool {
 func (l *loader) decodeListeners(t *table, b *serviceBlock) {
 	listen, _ := t.strings("listen", listenLegal)
 	for _, f := range slicesx.Filter(listen, field[string].isGood) {
-		r, ok := resolve(l, f, parseRange)
+		r, ok := l.resolve(f, parseRange)
 		switch {
 		case !ok: // resolve has reported the error
 		case b.has("fwmark"):

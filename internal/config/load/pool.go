@@ -157,7 +157,7 @@ func (doc *document) checkQuorum(b *serviceBlock) {
 // finishSorry reads the sorry server, which must not be one of the real servers.
 func (b *serviceBlock) finishSorry(h *host, reals map[netip.AddrPort]*realField) {
 	serverAddress := parsed[netip.AddrPort]{realLegal, parseReal}
-	f := read[netip.AddrPort](b.table, "sorry", serverAddress)
+	f := b.table.read[netip.AddrPort]("sorry", serverAddress)
 	if !f.good {
 		return
 	}

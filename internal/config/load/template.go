@@ -208,7 +208,7 @@ func (h *host) expand(text string, addresses []HostAddress) (output, literalText
 }
 
 // resolve parses the value of f, or the result of its template.
-func resolve[T any](l *loader, f field[string], parse func(string) (T, problem)) (parsed T, ok bool) {
+func (l *loader) resolve[T any](f field[string], parse func(string) (T, problem)) (parsed T, ok bool) {
 	if !isTemplate(f.value) {
 		parsed, prob := parse(f.value)
 		return parsed, l.found.accept(f.place, prob)

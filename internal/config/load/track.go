@@ -185,7 +185,7 @@ func (l *loader) decodeTrackFile(t *table, b *trackBlock) {
 		return filepath.IsAbs(path) && !strings.ContainsAny(path, "\x00{}")
 	}
 	absolutePath := matching("an absolute path", "not an absolute path", isPath)
-	path := read[string](t, "file", absolutePath)
+	path := t.read[string]("file", absolutePath)
 	when := t.choice("up_when", healthcheck.FileStates())
 	number := t.boolean("number")
 	b.Kind = config.TrackFile

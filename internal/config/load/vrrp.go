@@ -252,7 +252,7 @@ func (l *loader) resolveVIPs() {
 				if !f.good || !inThisPass {
 					continue
 				}
-				f.parsed, f.good = resolve(l, f.field, b.addressParser(l))
+				f.parsed, f.good = l.resolve(f.field, b.addressParser(l))
 				if f.good {
 					vips = append(vips, f.parsed.Prefix.Addr())
 				}

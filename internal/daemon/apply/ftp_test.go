@@ -19,7 +19,7 @@ func TestMissingFTPHelperIsReportedButFailsNothingElse(t *testing.T) {
 		for _, w.FTP = range []bool{false, true, false} {
 			w.Generation++
 			a.Set(w)
-			settle(time.Second)
+			synctest.Sleep(time.Second)
 			if out := a.Outcome(); (out.FTPErr != nil) != w.FTP || out.Err() != nil {
 				t.Errorf("with FTP: %v, the errors are %v and %v", w.FTP, out.FTPErr, out.Err())
 			}

@@ -24,13 +24,13 @@ func TestRulesAreRestoredAfterAFlush(t *testing.T) {
 		a := applierOf(t, host)
 		stop := startApplier(t, a)
 		a.Set(w)
-		settle(time.Millisecond)
+		synctest.Sleep(time.Millisecond)
 		host.Mu.Lock()
 		host.Marks = nil
 		host.SNAT = nil
 		host.Mu.Unlock()
 		host.Flushed <- struct{}{}
-		settle(time.Millisecond)
+		synctest.Sleep(time.Millisecond)
 		host.Mu.Lock()
 		if len(host.Marks) != 1 || len(host.SNAT) != 1 {
 			t.Errorf("after a flush the host has the rules %v and %v, want one of each kind", host.Marks, host.SNAT)

@@ -139,7 +139,7 @@ func TestSweepFindsDriftOutsideTheFingerprint(t *testing.T) {
 		a := applierOf(t, host)
 		stop := startApplier(t, a)
 		a.Set(w)
-		settle(2 * SweepEvery)
+		synctest.Sleep(2 * SweepEvery)
 		for _, s := range w.State.Table {
 			op := ipvsctl.Op{
 				Kind:    ipvsctl.UpdateDest,
@@ -149,7 +149,7 @@ func TestSweepFindsDriftOutsideTheFingerprint(t *testing.T) {
 			op.Dest.Upper = 5
 			applytest.Meddle(t, host, op)
 		}
-		settle(2 * SweepEvery)
+		synctest.Sleep(2 * SweepEvery)
 		stop()
 		live, _ := host.FakeTable.Read(t.Context())
 		hasThreshold := func(s ipvsctl.LiveService) bool { return s.Dests[0].Upper != 0 }
@@ -208,7 +208,7 @@ func TestIgnoredOperationsAreFailures(t *testing.T) {
 			a := applierOf(t, host)
 			stop := startApplier(t, a)
 			a.Set(w)
-			settle(time.Millisecond)
+			synctest.Sleep(time.Millisecond)
 			out := a.Outcome()
 			if err := out.Err(); !errors.Is(err, ipvsctl.ErrNotTaken) {
 				t.Errorf("%d lacking: error %v, want %v", lacking, err, ipvsctl.ErrNotTaken)
@@ -247,14 +247,14 @@ func TestUnsupportedServiceIsRetriedOnlyBySweeps(t *testing.T) {
 		a.log = slog.New(slog.NewTextHandler(&text, nil))
 		stop := startApplier(t, a)
 		a.Set(w)
-		settle(SweepEvery / 2)
+		synctest.Sleep(SweepEvery / 2)
 		logged := text.Len()
 		reads := host.FakeTable.Reads() // reading the count resets it
-		settle(SweepEvery / 4)
+		synctest.Sleep(SweepEvery / 4)
 		if again := host.FakeTable.Reads(); again != 0 || reads == 0 {
 			t.Errorf("the table was read %d times, and %d times before the next sweep, want none then", reads, again)
 		}
-		settle(2 * SweepEvery)
+		synctest.Sleep(2 * SweepEvery)
 		if host.FakeTable.Reads() == 0 {
 			t.Error("the next sweep did not try again")
 		}
@@ -267,11 +267,6 @@ func TestUnsupportedServiceIsRetriedOnlyBySweeps(t *testing.T) {
 
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
-func settle(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
-}
-
 func TestRouterOnlyCountsAsUnloadedOnceTheKernelHasRemovedItsServices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := applytest.NewHost()
@@ -279,18 +274,18 @@ func TestRouterOnlyCountsAsUnloadedOnceTheKernelHasRemovedItsServices(t *testing
 		defer startApplier(t, a)()
 		w := workWithServices(1)
 		a.Set(w)
-		settle(time.Second)
+		synctest.Sleep(time.Second)
 
 		host.FakeTable.Refuse(func(ipvsctl.Op) error { return ipvsctl.ErrNoModule })
 		w.Generation++
 		w.State.Table, w.State.Unloaded = nil, map[string]bool{"edge": true}
 		a.Set(w)
-		settle(time.Second)
+		synctest.Sleep(time.Second)
 		if a.Outcome().Unloaded["edge"] {
 			t.Error("it counts as unloaded while the service is still there")
 		}
 		host.FakeTable.Refuse(func(ipvsctl.Op) error { return nil })
-		settle(2 * SweepEvery)
+		synctest.Sleep(2 * SweepEvery)
 		if !a.Outcome().Unloaded["edge"] {
 			t.Error("it doesn't count as unloaded")
 		}

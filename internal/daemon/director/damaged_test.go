@@ -38,8 +38,7 @@ func TestDamagedFilesStopNoNode(t *testing.T) {
 						t.Fatal(err)
 					}
 					n.start()
-					time.Sleep(10 * time.Second)
-					synctest.Wait()
+					synctest.Sleep(10 * time.Second)
 					status, err := n.director.backend.Status(t.Context())
 					if err != nil || status.Routers[0].State != vrrpstate.Master {
 						t.Fatalf("routers %+v, %v, want a master", status.Routers, err)

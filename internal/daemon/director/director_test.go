@@ -38,10 +38,7 @@ func startAlone(t *testing.T, prepare func(*testNode)) *testNode {
 }
 
 // settle lets time pass, and then waits until all goroutines are idle.
-func settle(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
-}
+func settle(d time.Duration) { synctest.Sleep(d) }
 
 var takeover = []string{
 	"ipvs adding service tcp 192.0.2.100:80",
@@ -326,7 +323,10 @@ func TestPlannedStopIsMakeBeforeBreak(t *testing.T) {
 		stopped := make(chan error, 1)
 		go func() { stopped <- one.stopDirector() }()
 		moved := func() bool { return !one.holdsVIP() && two.holdsVIP() }
-		for !moved() {
+		for began := time.Now(); !moved(); {
+			if time.Since(began) > election {
+				t.Fatal("the VIP has not moved")
+			}
 			if !one.holdsVIP() && !two.holdsVIP() {
 				t.Fatal("no node has the address")
 			}

@@ -73,7 +73,7 @@ func (l *eventLoop) wakeWaiters() {
 
 // forward starts a goroutine that calls handle on the loop for each value received on from, and calls closed on the
 // loop when the channel is closed. Either function may be nil if it will never be needed.
-func forward[T any](l *eventLoop, from <-chan T, handle func(T), closed func()) {
+func (l *eventLoop) forward[T any](from <-chan T, handle func(T), closed func()) {
 	ctx := l.env.Background
 	l.goroutines.Go(func() {
 		for {

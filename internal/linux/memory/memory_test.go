@@ -5,7 +5,6 @@ import (
 	"runtime"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/haldir-lb/haldir/internal/linux/alarm"
 )
@@ -78,8 +77,7 @@ func TestTrimReturnsTheGarbageOfALoad(t *testing.T) {
 			t.Fatalf("the heap holds %d bytes during the load, want at least %d", held, size)
 		}
 		runtime.KeepAlive(load)
-		time.Sleep(3 * checkInterval)
-		synctest.Wait()
+		synctest.Sleep(3 * checkInterval)
 		if held := readHeap().held; held > size/4 {
 			t.Errorf("the heap still holds %d bytes", held)
 		}

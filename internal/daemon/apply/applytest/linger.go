@@ -20,15 +20,15 @@ type Lingering struct {
 }
 
 func (h *Host) SetRelays(_ context.Context, relays []relay.Relay) (bool, error) {
-	return setList(h, &h.Relays, relays, "relays")
+	return h.setList(&h.Relays, relays, "relays")
 }
 
 func (h *Host) SetHidden(_ context.Context, hidden []relay.Hidden) (bool, error) {
-	return setList(h, &h.Hidden, hidden, "hidden addresses")
+	return h.setList(&h.Hidden, hidden, "hidden addresses")
 }
 
 // setList implements SetRelays and SetHidden by storing want in list. It only reports a change if the length differs.
-func setList[T any](h *Host, list *[]T, want []T, what string) (changed bool, err error) {
+func (h *Host) setList[T any](list *[]T, want []T, what string) (changed bool, err error) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
 	if len(want) > 0 && h.NoLinger != nil {
