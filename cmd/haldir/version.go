@@ -9,7 +9,7 @@ import (
 
 // versionName is the number of this version. scripts/dist reads it from haldir --version. The linker replaces it in a
 // build with make VERSION=NAME.
-var versionName = "0.13.0"
+var versionName = "0.14.0"
 
 // release returns the version of this program, and its commit if that is known.
 func release() string {

@@ -24,6 +24,6 @@ write_files:
       keep_if_all_down = true
 
 runcmd:
-  - curl --fail --silent --show-error --location --retry 5 --output /var/cache/haldir.deb https://packages.example.org/haldir_0.13.0_amd64.deb
+  - curl --fail --silent --show-error --location --retry 5 --output /var/cache/haldir.deb https://packages.example.org/haldir_0.14.0_amd64.deb
   - apt-get install --yes /var/cache/haldir.deb
   - systemctl enable --now haldir

@@ -9,7 +9,7 @@ services:
     restart: always
 
   haldir:
-    image: localhost/haldir:0.13.0
+    image: localhost/haldir:0.14.0
     container_name: haldir
     depends_on: [proxy] # so that haldir hands over before Compose stops the proxy
     network_mode: host

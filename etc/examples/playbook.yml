@@ -4,7 +4,7 @@
 #
 # Put the package and your config in the same directory as this playbook, then run:
 #
-#   ansible-playbook -u root -i web1,web2 playbook.yml -e package=haldir_0.13.0_amd64.deb -e config=production-pair.toml -e sandbox=yes
+#   ansible-playbook -u root -i web1,web2 playbook.yml -e package=haldir_0.14.0_amd64.deb -e config=production-pair.toml -e sandbox=yes
 #
 # Both nodes get the same config, so its priority setting must list both host names.
 # sandbox=yes turns on the sandbox the next time haldir starts (see docs/security.md#least-privilege).

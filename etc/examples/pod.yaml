@@ -16,7 +16,7 @@ spec:
   terminationGracePeriodSeconds: 300
   containers:
     - name: haldir
-      image: localhost/haldir:0.13.0
+      image: localhost/haldir:0.14.0
       resources:
         requests: {cpu: 25m, memory: 64Mi} # don't set limits, because they would delay adverts
       securityContext:

@@ -21,20 +21,23 @@ var release = flag.String("release", "", "the `number` of the release in HALDIR_
 
 // A story for certain fields waits for them, so it fails if the release does not write them.
 var stories = map[string]func(*pair){
-	mainStory:    playMain,
-	"refused":    playRefused,
-	"drill":      playDrill,
-	"handed":     playHanded,
-	"busy":       playBusy,
-	"patient":    playPatient,
-	"many":       playMany,
-	"crash-loop": playCrashLoop,
-	"conntrack":  playConntrack,
-	"failed":     playFailed,
-	"removed":    playRemoved,
-	"members":    playMembers,
-	"paused":     playPaused,
-	"anycast":    playAnycast,
+	mainStory:      playMain,
+	"refused":      playRefused,
+	"drill":        playDrill,
+	"handed":       playHanded,
+	"busy":         playBusy,
+	"patient":      playPatient,
+	"many":         playMany,
+	"crash-loop":   playCrashLoop,
+	"conntrack":    playConntrack,
+	"failed":       playFailed,
+	"removed":      playRemoved,
+	"members":      playMembers,
+	"paused":       playPaused,
+	"anycast":      playAnycast,
+	"lost-route":   playLostRoute,
+	"missing-port": playMissingPort,
+	"serving":      playServing,
 }
 
 // TestRecord plays the stories that the arguments name, or those that the release needs.

@@ -18,17 +18,20 @@ var general = []string{mainStory, "drill", "refused"}
 // subjects says which fields each of the other stories covers. A field is given as a prefix of its line in package
 // formats' list.
 var subjects = map[string][]string{
-	"handed":     {"policy.json $.routers", "datagram $.routers[].wait"},
-	"busy":       {"policy.json $.trackers"},
-	"patient":    {"policy.json $.trackers"},
-	"many":       {"datagram $.alike"},
-	"crash-loop": {"verdict.json"},
-	"conntrack":  {"datagram $.conntrack"},
-	"failed":     {"failed.json", "health.json"},
-	"removed":    {"leaving.json"},
-	"members":    {"partner/Members"},
-	"paused":     {"policy.json $.routers"},
-	"anycast":    {"anycast.json"},
+	"handed":       {"policy.json $.routers", "datagram $.routers[].wait"},
+	"busy":         {"policy.json $.trackers"},
+	"patient":      {"policy.json $.trackers"},
+	"many":         {"datagram $.alike"},
+	"crash-loop":   {"verdict.json"},
+	"conntrack":    {"datagram $.conntrack"},
+	"failed":       {"failed.json", "health.json"},
+	"removed":      {"leaving.json"},
+	"members":      {"partner/Members"},
+	"paused":       {"policy.json $.routers"},
+	"anycast":      {"anycast.json"},
+	"lost-route":   {"lacks.json"},
+	"missing-port": {"policy.json $.routers", "verdict.json $.silent", "datagram $.routers[].needed", "datagram $.routers[].missing"},
+	"serving":      {"datagram $.routers[].unloaded", "datagram $.routers[].follows", "events.jsonl $.name"},
 }
 
 // storiesOf returns the stories to record for a release. That's all of them, because the tests only read the last

@@ -90,3 +90,23 @@ func playConntrack(p *pair) {
 	p.lvs1.awaitMessage(`"conntrack_full"`)
 	p.saveAll(`"conntrack"`)
 }
+
+// playServing records a failback between nodes that are also the real servers, which have names.
+func playServing(p *pair) {
+	p.lvs1.serve()
+	p.lvs2.serve()
+	p.start(edge + `
+[[service]]
+name = "web"
+listen = ["192.0.2.100:80"]
+check = { type = "http" }
+real = [{ name = "one", address = "192.0.2.2" }, { name = "two", address = "192.0.2.3" }]
+`)
+	p.lvs1.awaitStatus(isWell)
+	p.lvs2.awaitMessage(`"unloaded"`, `"follows"`)
+	p.lvs1.Run("haldir failover")
+	p.lvs1.awaitMessage(`"unloaded"`, `"follows"`)
+	p.lvs1.Run("haldir failback")
+	p.lvs1.awaitFile("state/events.jsonl", `"name":"two"`)
+	p.saveAll(isWell)
+}

@@ -71,6 +71,7 @@ interface = "eth0"
 router_id = %[1]d
 priority = { lvs1 = 150, lvs2 = 100 }
 addresses = ["192.0.2.%[2]d/24"]
+linger = "0s" # or the message would be too long
 preempt_delay = "5m"
 track = [
   { name = "a", check = { type = "http", port = 80 }, every = "1s" },

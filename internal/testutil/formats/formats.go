@@ -20,7 +20,7 @@ import (
 )
 
 // Unreleased is the version that new fields belong to.
-const Unreleased = "0.13.0"
+const Unreleased = "0.14.0"
 
 const listPath = "internal/testutil/formats/fields.txt"
 
