@@ -91,9 +91,6 @@ func (c *eventsCommand) events(ctx context.Context, request api.EventsRequest) e
 	if err != nil {
 		return requestError(err)
 	}
-	if c.pair && result.Node == "" { // the daemon has ignored the parameter
-		return fmt.Errorf("%w%s", api.ErrTooOld, phrase.Remedy("haldir upgrade"))
-	}
 	own := api.OtherEvents{Node: cmp.Or(result.Node, "this node"), Events: result.Events}
 	errs := []error{c.printEvents(append([]api.OtherEvents{own}, result.Others...)...)}
 	for _, other := range result.Others {

@@ -17,10 +17,8 @@ const (
 	MaxRealServerAddrs = 8
 	// MaxAddresses is the largest number of addresses in Message.Addresses.
 	MaxAddresses = 256
-	// pageUnserved is how many services Encode puts in a datagram's Unserved, because 0.12.0 drops a datagram with more.
-	// Message.MoreUnserved has the others, up to maxUnserved in all. decode accepts any number in either list.
-	pageUnserved = 3
-	maxUnserved  = 200
+	// maxUnserved is the largest number of services that Encode sends in each of Message.Unserved and Message.Unchecked.
+	maxUnserved = 200
 	// MaxKeys is the largest number of proofs in Message.KeyProofs.
 	MaxKeys = 4
 	// maxAgo is the maximum age of a connection count, in milliseconds.
@@ -47,10 +45,9 @@ func Encode(m Message) ([][]byte, error) {
 	m = printable(m)
 	unserved := atMost(m.Unserved, maxUnserved)
 	unchecked := atMost(m.Unchecked, maxUnserved)
-	m.Unserved = atMost(unserved, pageUnserved)
-	moreUnserved := unserved[len(m.Unserved):]
 
 	p := &packer{head: m}
+	p.head.Unserved = nil
 	p.head.Unchecked = nil
 	p.head.Routers = nil
 	p.head.Announcements = nil
@@ -64,17 +61,17 @@ func Encode(m Message) ([][]byte, error) {
 	p.room = pageSize - slack - size(emptyPage)
 
 	p.begin()
-	put(p, groupRouters(m.Routers), func(page *Message) *[]RouterGroup { return &page.RouterGroups })
-	put(p, moreUnserved, func(page *Message) *[]string { return &page.MoreUnserved })
-	put(p, m.Routers, func(page *Message) *[]Router { return &page.Routers })
-	put(p, unchecked, func(page *Message) *[]string { return &page.Unchecked })
-	put(p, m.Announcements, func(page *Message) *[]Announcement { return &page.Announcements })
-	put(p, m.Lingers, func(page *Message) *[]Linger { return &page.Lingers })
-	put(p, m.Sample, func(page *Message) *[]uint32 { return (*[]uint32)(&page.Sample) })
-	put(p, m.Overrides, func(page *Message) *[]Override { return &page.Overrides })
-	put(p, m.NotUp, func(page *Message) *[]NotUp { return &page.NotUp })
-	put(p, m.Events, func(page *Message) *[]Event { return &page.Events })
-	put(p, m.Addresses, func(page *Message) *[]netip.Addr { return &page.Addresses })
+	p.put(groupRouters(m.Routers), func(page *Message) *[]RouterGroup { return &page.RouterGroups })
+	p.put(unserved, func(page *Message) *[]string { return &page.Unserved })
+	p.put(m.Routers, func(page *Message) *[]Router { return &page.Routers })
+	p.put(unchecked, func(page *Message) *[]string { return &page.Unchecked })
+	p.put(m.Announcements, func(page *Message) *[]Announcement { return &page.Announcements })
+	p.put(m.Lingers, func(page *Message) *[]Linger { return &page.Lingers })
+	p.put(m.Sample, func(page *Message) *[]uint32 { return (*[]uint32)(&page.Sample) })
+	p.put(m.Overrides, func(page *Message) *[]Override { return &page.Overrides })
+	p.put(m.NotUp, func(page *Message) *[]NotUp { return &page.NotUp })
+	p.put(m.Events, func(page *Message) *[]Event { return &page.Events })
+	p.put(m.Addresses, func(page *Message) *[]netip.Addr { return &page.Addresses })
 
 	datagrams := make([][]byte, len(p.pages))
 	for i, m := range p.pages {
@@ -127,7 +124,7 @@ func size(v any) int {
 
 // put adds entries to the last page, and to new pages if it is full. The function list selects the field of a page
 // that gets the entries.
-func put[T any](p *packer, entries []T, list func(*Message) *[]T) {
+func (p *packer) put[T any](entries []T, list func(*Message) *[]T) {
 	for _, entry := range entries {
 		if p.full {
 			return

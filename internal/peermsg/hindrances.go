@@ -28,7 +28,8 @@ func fillHindrances(r Router) Router {
 		}
 		r.Ineligible.Detail = r.IneligibleText
 	}
-	// Only the kind says whether there's a lack, because a healthy 0.12.0 sends the text "nothing".
+	// Only the kind says whether there's a lack, because verdict.json may hold a message from a healthy
+	// 0.12.0, whose text is "nothing".
 	if r.Lack.Exists() {
 		if !r.Lack.IsLack() {
 			r.Lack.Kind = hindrance.Host

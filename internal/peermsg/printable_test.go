@@ -74,8 +74,8 @@ func TestMessageNamesAllUnservedServices(t *testing.T) {
 	}
 	inbox := NewInbox("self")
 	for _, d := range datagrams {
-		if p, err := decode(d); err != nil || len(p.Unserved) > 3 {
-			t.Errorf("0.12.0 would drop %s (error %v)", d, err)
+		if _, err := decode(d); err != nil {
+			t.Errorf("decoding %s: %v", d, err)
 		}
 		inbox.Hear(epoch, Datagram{Payload: d})
 	}
@@ -96,6 +96,18 @@ func TestUnservedMayBeLongAndContinueOnTheNextPage(t *testing.T) {
 	}
 	got := inbox.Peers(epoch)
 	if len(got) != 1 || strings.Join(got[0].Unserved, " ") != "a b c d e f g h i" {
+		t.Errorf("received %+v", got)
+	}
+}
+
+// 0.13.0 repeats the first services on each page, and sends the others in a list of their own.
+func TestUnservedOfTheLastReleaseIsReadWhole(t *testing.T) {
+	const head = `{"v":1,"pages":2,"node":"lvs2","run":"x","seq":1,"unserved":["a","b","c"],`
+	inbox := NewInbox("self")
+	inbox.Hear(epoch, Datagram{Payload: []byte(head + `"page":0,"more_unserved":["d"]}`)})
+	inbox.Hear(epoch, Datagram{Payload: []byte(head + `"page":1,"more_unserved":["e"]}`)})
+	got := inbox.Peers(epoch)
+	if len(got) != 1 || strings.Join(got[0].Unserved, " ") != "a b c d e" {
 		t.Errorf("received %+v", got)
 	}
 }

@@ -19,7 +19,6 @@ type sentPartners struct {
 	byRouter map[string]vrrp.Partners
 	config   *config.Config
 	senders  []senderVersion
-	unwanted bool // see speaker.State.TakesPartners
 }
 
 // senderVersion changes whenever a sender's status message, or our trust in it, may have changed.
@@ -33,9 +32,6 @@ type senderVersion struct {
 // purpose. There may be a thousand routers, so it only looks at them if a message or the config has changed.
 func (d *Director) syncPartners(v nodeview.View) {
 	sent := &d.speaker.partners
-	if sent.unwanted {
-		return
-	}
 	senders := slicesx.Map(v.AllPeers, func(p peermsg.Peer) senderVersion {
 		return senderVersion{run: p.RunID, seq: p.Seq, silent: p.Silent(v.Now), trusted: isTrusted(v, &p)}
 	})

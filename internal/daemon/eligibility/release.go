@@ -8,7 +8,7 @@ import (
 
 // OldestRelease is the oldest release that another node may run. An older node still takes part in the election, but we
 // can't rely on its messages to tell us whether it can serve.
-const OldestRelease = "0.12.0"
+const OldestRelease = "0.13.0"
 
 // TooOld reports whether another node's release is older than OldestRelease. A custom build can have any version
 // string, so a release that we can't parse doesn't count as too old. Neither does any release if this node's own

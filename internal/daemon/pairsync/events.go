@@ -2,8 +2,6 @@ package pairsync
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -54,11 +52,6 @@ func (p *Syncer) eventsOf(ctx context.Context, other peermsg.Peer, since time.Ti
 	result := api.OtherEvents{Node: other.Node, Events: []journal.Event{}}
 	asked := time.Now()
 	history, err := p.link.Client(other, "").History(ctx)
-	if errors.Is(err, api.ErrTooOld) {
-		result.Problem = fmt.Sprintf("it runs haldir %s, which can't share its events%s",
-			other.Release, phrase.Remedy("upgrade it, or run haldir events there"))
-		return result
-	}
 	if err != nil {
 		result.Problem = reason(err)
 		return result

@@ -2,7 +2,6 @@ package pairsync
 
 import (
 	"context"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,11 +16,10 @@ type historian struct {
 	Link
 	api.Partner
 	history api.History
-	err     error
 }
 
 func (h historian) Client(peermsg.Peer, string) api.Partner      { return h }
-func (h historian) History(context.Context) (api.History, error) { return h.history, h.err }
+func (h historian) History(context.Context) (api.History, error) { return h.history, nil }
 
 func TestEventsOfAPartnerAreConvertedToOurClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -41,12 +39,4 @@ func TestEventsOfAPartnerAreConvertedToOurClock(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestAnOlderPartnerIsNamedWithItsRelease(t *testing.T) {
-	p := Syncer{link: historian{err: api.ErrTooOld}}
-	got := p.eventsOf(t.Context(), peermsg.Peer{Release: "0.12.0"}, time.Time{})
-	if !strings.Contains(got.Problem, "0.12.0") {
-		t.Errorf("the problem is %q", got.Problem)
-	}
 }

@@ -100,7 +100,6 @@ func (p *Syncer) Reload(ctx context.Context, request api.ReconfigureRequest) (ap
 	})
 	if len(result.Errors) == 0 && !request.DryRun {
 		request.Pair = false
-		request.Force = false // only this node needs it, and 0.12.0 would reject the request
 		request.Confirm = cmp.Or(request.Confirm, api.MillisecondsOf(DefaultConfirm))
 		request.Change = change
 		p.applyChange(ctx, steps, request, &result)

@@ -111,7 +111,7 @@ type State struct {
 	// Down is the time from the previous speaker's exit until its virtual routers were running again. It's zero if
 	// there was no previous speaker or it wasn't running any.
 	Down time.Duration `json:"down_ns,omitempty"`
-	// TakesPartners is true if the speaker understands KindPartners. During an upgrade, the director is newer than the
-	// speaker for a moment.
+	// TakesPartners is always true. During a downgrade, a 0.13.0 director runs with this speaker for a moment, and only
+	// sends KindPartners if this is set.
 	TakesPartners bool `json:"takes_partners,omitempty"`
 }

@@ -255,8 +255,8 @@ func TestKernelRelaysEachPacketOnceBetweenBonds(t *testing.T) {
 	r.wantRelayed("segments", before+len(segments))
 }
 
-// 0.12.0 has one more rule after recordRules. If record started over because of it, the relay would stop for a moment,
-// which resets connections.
+// Another release may have different rules after recordRules. If record started over because of them, the relay would
+// stop for a moment, which resets connections.
 func TestUpgradeReplacesTheRulesWithoutAGap(t *testing.T) {
 	s := newSegment(t)
 	s.mustIn(s.servers[2], func() error {
