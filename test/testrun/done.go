@@ -22,7 +22,7 @@ func passedInFull(e *testjson.Execution) []name {
 	for _, pkg := range e.Packages() {
 		for _, t := range e.Package(pkg).Passed {
 			if t.Attributes[testenv.LongAttribute] != "" {
-				partial[nameOf(t)] = leftToTestAll
+				partial[nameOf(t)] = postponed
 			}
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"gotest.tools/gotestsum/testjson"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // packageTimeout limits how long the tests of one package can run.
@@ -28,39 +30,45 @@ var longestFirst = []string{
 }
 
 // here runs tests on this machine's kernel.
-type here struct{ short bool }
+type here struct {
+	short bool
+	race  bool // use the race detector, and postpone the long simulations
+}
 
 func (h here) run(ctx context.Context, r *runner, tests []name) (*testjson.Execution, error) {
 	haldir, err := filepath.Abs(binary)
 	if err != nil {
 		return nil, err
 	}
-	// The race detector needs cgo, and everything has to be compiled again for it.
-	mode := "-race"
-	cgo := "CGO_ENABLED=1"
-	if h.short {
-		mode = "-short"
-		cgo = "CGO_ENABLED=0"
-	}
-	cmd := exec.CommandContext(ctx, "go", r.goTestArgs(mode, tests)...)
-	cmd.Env = append(os.Environ(), cgo, r.requiredHere(), "HALDIR_BINARY="+haldir)
+	cmd := exec.CommandContext(ctx, "go", h.goTestArgs(r.packages, tests)...)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", r.requiredHere(), "HALDIR_BINARY="+haldir)
 	cmd.Env = append(cmd.Env, r.seeds...)
+	if h.race { // the race detector needs cgo, and everything has to be compiled again for it
+		cmd.Env = append(cmd.Env, "CGO_ENABLED=1", testenv.SkipSimulationsVariable+"=1")
+	}
 	return r.scan(cmd)
 }
 
-// goTestArgs returns the arguments of the go command that runs the tests, or all if the list is empty.
-func (r *runner) goTestArgs(mode string, tests []name) []string {
-	args := []string{"test", "-json", "-vet=off", "-p=" + parallelism, "-timeout=" + packageTimeout.String(), mode}
+// goTestArgs returns the arguments of the go command that runs the tests. If that list is empty, the command runs every
+// test in the packages, and if both are empty, it runs all.
+func (h here) goTestArgs(packages []string, tests []name) []string {
+	args := []string{"test", "-json", "-vet=off", "-p=" + parallelism, "-timeout=" + packageTimeout.String()}
+	if h.short {
+		args = append(args, "-short")
+	}
+	if h.race {
+		args = append(args, "-race")
+	}
 	if len(tests) == 0 {
-		packages := r.packages
 		if len(packages) == 0 {
 			packages = longestFirst
 		}
 		args = append(args, "-run="+everyTest)
 		return append(args, packages...)
 	}
-	for _, t := range tests { // a failure to repeat
-		args = append(args, "-count=1", "-run="+pattern(t), t.pkg)
+	args = append(args, "-count=1", "-run="+pattern(tests...))
+	for _, list := range byPackage(tests) {
+		args = append(args, list[0].pkg)
 	}
 	return args
 }

@@ -61,10 +61,10 @@ func TestGuestDecidesAboutTestsThatLackedRights(t *testing.T) {
 {"Action":"output","Package":"p","Output":"FAIL\n"}
 {"Action":"fail","Package":"p"}`)
 	found := outcomesOf(e)
-	found.merge(outcomes{{"p", "TestRoot"}: leftToTestAll, {"p", "TestFails"}: passed})
+	found.merge(outcomes{{"p", "TestRoot"}: postponed, {"p", "TestFails"}: passed})
 	want := outcomes{
 		{"p", "TestAnyUser"}:    passed,
-		{"p", "TestRoot"}:       leftToTestAll,
+		{"p", "TestRoot"}:       postponed,
 		{"p", "TestRootInside"}: lacking,
 		{"p", "TestFails"}:      failed,
 	}

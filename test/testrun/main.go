@@ -121,9 +121,15 @@ func (r *runner) runRest(ctx context.Context, kernels []string) error {
 func (r *runner) onThisKernel(ctx context.Context, kernels []string) (forGuests []name, err error) {
 	var preparing errgroup.Group
 	preparing.Go(func() error { return r.prepareGuests(ctx, kernels) })
-	e, err := r.runAndRecord(ctx, here{short: !r.all}, nil)
+	e, err := r.runAndRecord(ctx, here{short: !r.all, race: r.all}, nil)
 	if err != nil {
 		return nil, err
+	}
+	if simulations := skips(e).of(postponed); r.all && len(simulations) > 0 {
+		r.heading("Long simulations, without the race detector")
+		if _, err := r.runAndRecord(ctx, here{}, simulations); err != nil {
+			return nil, err
+		}
 	}
 	forGuests = guestTests(e)
 	if len(forGuests) == 0 {

@@ -46,9 +46,9 @@ func short(pkg string) string { return strings.TrimPrefix(pkg, module) }
 type outcome int
 
 const (
-	lacking       outcome = iota // it or a subtest lacks a requirement, so any result of a test VM replaces this one
-	leftToTestAll                // a long test that make test skips, and make test-all runs
-	skipped                      // does not apply to this machine or kernel
+	lacking   outcome = iota // it or a subtest lacks a requirement, so any result of a test VM replaces this one
+	postponed                // a long test that a later stage of make test-all runs
+	skipped                  // does not apply to this machine or kernel
 	passed
 	flaky // failed, then passed alone
 	failed
@@ -106,7 +106,7 @@ func skips(e *testjson.Execution) outcomes {
 	for _, t := range e.Skipped() {
 		how := skipped
 		if t.Attributes[testenv.LongAttribute] != "" {
-			how = leftToTestAll
+			how = postponed
 		}
 		n := nameOf(t)
 		found[n] = max(found[n], how)

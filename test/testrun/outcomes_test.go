@@ -43,7 +43,7 @@ func TestOutcomesIgnoreSubtests(t *testing.T) {
 	e := scan(t, mixedOutput+`{"Action":"output","Package":"p","Output":"FAIL\n"}
 {"Action":"fail","Package":"p"}`)
 	want := outcomes{
-		{"p", "TestLong"}:       leftToTestAll,
+		{"p", "TestLong"}:       postponed,
 		{"p", "TestLacks"}:      skipped,
 		{"p", "TestLacksAPart"}: passed,
 		{"p", "TestFails"}:      failed,
@@ -100,7 +100,7 @@ func TestTheLastLineCountsEachTestOnce(t *testing.T) {
 		{"p", "C"}: skipped,
 		{"p", "D"}: flaky,
 		{"p", "E"}: failed,
-		{"p", "F"}: leftToTestAll,
+		{"p", "F"}: postponed,
 		{"p", "G"}: raced,
 	}
 	here.merge(outcomes{{"p", "B"}: passed, {"p", "A"}: skipped})
@@ -149,7 +149,7 @@ func runTestdata(t *testing.T, pkg string) (map[string]outcome, string) {
 	t.Setenv("STORY_MARK", filepath.Join(t.TempDir(), "mark"))
 	var out bytes.Buffer
 	r := newRunner(&out)
-	if _, err := r.runAndRecord(t.Context(), here{}, []name{{pkg: "./testdata/" + pkg}}); err != nil {
+	if _, err := r.runAndRecord(t.Context(), here{race: true}, []name{{pkg: "./testdata/" + pkg}}); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}
 	results := make(map[string]outcome)
@@ -186,6 +186,28 @@ func TestADataRaceFailsTheRunEvenIfARetryWouldPass(t *testing.T) {
 	}
 	if n := strings.Count(out, "WARNING: DATA RACE"); n != 2 {
 		t.Errorf("%d race reports are printed, want both\n%s", n, out)
+	}
+}
+
+func TestSimulationsRunAfterwardWithoutTheRaceDetector(t *testing.T) {
+	testenv.Long(t)
+	t.Setenv(testenv.SkipSimulationsVariable, "") // make test-all sets it for this test too
+	var out bytes.Buffer
+	r := newRunner(&out)
+	r.all = true
+	r.packages = []string{"./testdata/simulated"}
+	if _, err := r.onThisKernel(t.Context(), nil); err != nil {
+		t.Fatalf("%v\n%s", err, &out)
+	}
+	const pkg = module + "test/testrun/testdata/simulated"
+	want := outcomes{
+		{pkg, "TestRaces"}:                  raced,
+		{pkg, "TestSimulationRaces"}:        passed,
+		{pkg, "TestSimulationFails"}:        failed,
+		{pkg, "TestSimulationOfAPartFails"}: failed,
+	}
+	if diff := cmp.Diff(want, r.found); diff != "" {
+		t.Errorf("unexpected outcomes (-want +got)\n%s\n%s", diff, &out)
 	}
 }
 

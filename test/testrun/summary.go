@@ -31,7 +31,7 @@ func skipMessages(e *testjson.Execution) map[name]string {
 func (r *runner) printSummary() {
 	o := r.found
 	r.printf("\n")
-	if n := o.count(leftToTestAll); n > 0 {
+	if n := o.count(postponed); n > 0 {
 		r.printf("make test-all runs %d tests more.\n", n)
 	}
 	r.printSkips()

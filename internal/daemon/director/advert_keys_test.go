@@ -179,6 +179,7 @@ func TestAdvertsAreSignedWithTheKeyFile(t *testing.T) {
 // other.
 func TestKeysAreReplacedWithoutAnInterruption(t *testing.T) {
 	testenv.Long(t)
+	testenv.Simulation(t)
 	type step struct {
 		node string
 		keys []secret.Key
@@ -349,6 +350,7 @@ func TestKeyIsReplacedOnAPairWithKeepalived(t *testing.T) {
 
 // Until the new key is on both nodes, they understand each other after any restart. The status says what is left to do.
 func TestReplacedKeySurvivesRestarts(t *testing.T) {
+	testenv.Simulation(t)
 	tests := map[string]func(*signingPair, *testNode){
 		"the director dies": func(_ *signingPair, n *testNode) {
 			n.killDirector()
@@ -456,6 +458,7 @@ func TestKeyInACredentialIsReplacedWithoutACopyOnTheDisk(t *testing.T) {
 // An operator copies the new key to the other node late. Until then, the status names the remedy.
 // TestReplacedKeyExpires has the longer times.
 func TestKeyIsCopiedLate(t *testing.T) {
+	testenv.Simulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		p := startSigning(t)
 		defer p.end()

@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/splitbrain"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/statefile"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // takeBeacons returns the beacons that were sent since the last call.
@@ -83,6 +84,7 @@ func TestMasterSendsBeaconsOnlyWhileItMissesADirector(t *testing.T) {
 }
 
 func TestMasterAnnouncesItsAddressesAgainWhenBeaconsStop(t *testing.T) {
+	testenv.Simulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		n, link := loneMaster(t)
 		defer n.end()

@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestReturningNodeCatchesUpOnlyWithAMasterThatServes(t *testing.T) {
+	testenv.Simulation(t)
 	// Each event comes about 3 s into the wait of 10 s, and the election takes another 3 s.
 	const earliest, latest = 9 * time.Second, 12 * time.Second
 	tests := map[string]struct {

@@ -177,6 +177,7 @@ func TestMasterGivesWayEachTimeItsTrackerHasNoResult(t *testing.T) {
 
 func TestPeakOfTenMinutesMovesTheAddressThreeTimesAtMost(t *testing.T) {
 	testenv.Long(t)
+	testenv.Simulation(t)
 	beginnings := map[string]func(*machine){
 		"on the preferred node":   func(*machine) {},
 		"on the other node":       (*machine).failover,
@@ -199,6 +200,7 @@ func TestPeakOfTenMinutesMovesTheAddressThreeTimesAtMost(t *testing.T) {
 }
 
 func TestPatienceWithASlowServerEnds(t *testing.T) {
+	testenv.Simulation(t)
 	onSite(t, recipe, func(s *site, one, two *machine) {
 		one.peak()
 		one.serverSlow.Store(true)

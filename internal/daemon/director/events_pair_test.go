@@ -79,6 +79,7 @@ func TestEventsOfThePairNeedThePairKey(t *testing.T) {
 
 // The nodes have no pair key here, and only the survivor is asked.
 func TestOnlyTheDrillsOwnFaultCountsAsADrill(t *testing.T) {
+	testenv.Simulation(t)
 	began := api.DrillNote{Fault: "node", What: journal.DrillBegan, Moves: true}
 	undone := api.DrillNote{Fault: "node", What: journal.DrillTakenBack, Moves: true}
 	const crash = "lvs1>lvs2 failure [] []"

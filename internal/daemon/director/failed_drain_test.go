@@ -39,6 +39,7 @@ func (n *testNode) secondServer() api.RealStatus {
 }
 
 func TestDrainOfAFailedServerKeepsItsDeadline(t *testing.T) {
+	testenv.Simulation(t)
 	// Each event returns the node that is master afterwards.
 	for name, event := range map[string]func(master, backup *testNode) *testNode{
 		"a handover": func(master, backup *testNode) *testNode {

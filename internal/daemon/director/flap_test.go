@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 const flapPreemptDelay = 30 * time.Second
@@ -57,6 +58,7 @@ func (p *pairOfNodes) loseCarrier() (lingering int) {
 }
 
 func TestMaxPauseCoversOneLossOfCarrierInAMinute(t *testing.T) {
+	testenv.Simulation(t)
 	configs := map[string]func(string) *config.Config{
 		"one block":  configtest.Pair,
 		"sync group": func(node string) *config.Config { return grouped(node) },

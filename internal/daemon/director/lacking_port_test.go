@@ -11,9 +11,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func TestVIPLeavesANewMasterThatLacksAPort(t *testing.T) {
+	testenv.Simulation(t)
 	https := []string{"443/tcp"}
 	complete := doctor.Ports{Open: https, Needed: https}
 	missing, closed := doctor.Ports{Missing: https}, doctor.Ports{Closed: https}

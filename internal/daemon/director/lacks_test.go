@@ -111,6 +111,7 @@ func (p *pairOfNodes) wantStableRoles(when string) {
 }
 
 func TestHostThatLacksSomethingGivesTheRoleUp(t *testing.T) {
+	testenv.Simulation(t)
 	tests := map[string]func(*config.VRRP){
 		"with preemption":    nil,
 		"without preemption": func(v *config.VRRP) { v.Preempt = false },
@@ -189,6 +190,7 @@ func TestHostWhoseKernelRefusesAnAddressGivesTheRoleUpOnce(t *testing.T) {
 
 // A master that cannot do its job gives the role up, unless the error passes. Other virtual routers stay.
 func TestMasterThatCannotDoItsJobGivesTheRoleUp(t *testing.T) {
+	testenv.Simulation(t)
 	errTest := applytest.ErrTest
 	reload := func(n *testNode, c *config.Config) { n.reload(c) }
 	virtualLink := netif.NewVirtualLink("eth0", 51, false /* ipv6 */).Name
@@ -501,6 +503,7 @@ func TestBackupWithoutSchedulerCannotTakeOver(t *testing.T) {
 // more. If a node lacks nothing, the master is such a node.
 func TestRoleEndsWhereItWorks(t *testing.T) {
 	testenv.Long(t)
+	testenv.Simulation(t)
 	rapid.Check(t, func(r *rapid.T) {
 		preempt := rapid.Bool().Draw(r, "preempt")
 		type step struct {

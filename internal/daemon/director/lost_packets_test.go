@@ -216,6 +216,7 @@ func (h lossyHandover) play(t *testing.T, g gap) (counts map[stream]int) {
 
 // Each packet of a handover is lost in turn, and each two messages in a row, up to the first regular ones.
 func TestHandoverSurvivesLostPackets(t *testing.T) {
+	testenv.Simulation(t)
 	const short = 100 * time.Millisecond
 	handovers := map[string]lossyHandover{"failover": {interval: short}}
 	if !testenv.Abridged(t) {
@@ -241,6 +242,7 @@ func TestHandoverSurvivesLostPackets(t *testing.T) {
 
 // The port opens at each phase of the messages, so that either an advert or a message is the first to pass.
 func TestNodeBehindABlockingPortCutsNoConnection(t *testing.T) {
+	testenv.Simulation(t)
 	for phase := time.Duration(0); phase < peermsg.Every; phase += 130 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
 			p := startSwitchedPair(t, time.Second, 0)

@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/handover"
 	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/internal/secret"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 func (n *testNode) maintain(request api.MaintenanceRequest) api.MaintenanceResult {
@@ -82,6 +83,7 @@ func TestMaintenanceOfTheOtherNode(t *testing.T) {
 // The nodes have different keys, so an order for the other node waits. The status shows it, and the opposite order
 // replaces it. A new key cancels it, but not the orders that have taken effect.
 func TestWaitingMaintenance(t *testing.T) {
+	testenv.Simulation(t)
 	other := secret.Key{ID: 2, Secret: "the key of one node"}
 	third := secret.Key{ID: 3, Secret: "a new key"}
 	tests := map[string]func(p *pairOfNodes){

@@ -103,24 +103,24 @@ func TestMaintenanceEndsByItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startMaster(t)
 		defer n.end()
-		request := api.MaintenanceRequest{On: true, Force: true, For: api.MillisecondsOf(time.Hour)}
+		request := api.MaintenanceRequest{On: true, Force: true, For: api.MillisecondsOf(6 * time.Minute)}
 		result, err := n.director.backend.Maintenance(t.Context(), request)
 		testenv.Must(t, err)
-		if !result.Done || time.Until(result.Maintenance.Until) < 59*time.Minute {
+		if !result.Done || time.Until(result.Maintenance.Until) < 5*time.Minute {
 			t.Fatalf("result %+v", result)
 		}
-		settle(30 * time.Minute)
+		settle(3 * time.Minute)
 		n.killDirector()
 		_ = n.endDirector()
 		n.startDirector()
-		settle(29 * time.Minute)
+		settle(2 * time.Minute)
 		if n.holdsVIP() {
 			t.Error("it ended before its time")
 		}
 		settle(time.Minute + election)
 		_, err = os.Stat(filepath.Join(n.state, handover.MaintenanceFile))
 		if !n.holdsVIP() || !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("after an hour it holds its address: %v; the file: %v", n.holdsVIP(), err)
+			t.Errorf("after its time it holds its address: %v; the file: %v", n.holdsVIP(), err)
 		}
 	})
 }

@@ -25,6 +25,7 @@ const sampleEvery = 127
 // TestMoves plays each setup through a first and a second event, and compares what clients saw with testdata/moves.
 // docs/development/reliability.md describes the files and the flags.
 func TestMoves(t *testing.T) {
+	testenv.Simulation(t)
 	firsts := occurrences(func(e event) place { return e.first })
 	seconds := occurrences(func(e event) place { return e.second })
 	count := 0

@@ -122,6 +122,7 @@ func TestFailbackOnThePreferredNodeWaitsForASlowElection(t *testing.T) {
 }
 
 func TestReturningNodeWaitsOnlyForALivingMastersMessage(t *testing.T) {
+	testenv.Simulation(t)
 	const takeover = 400 * time.Millisecond
 	returns := map[string]func(*pairOfNodes){
 		"a start": func(p *pairOfNodes) {

@@ -22,6 +22,7 @@ import (
 
 // The old master is upgraded during a linger. It keeps its connections until the recorded end.
 func TestLingerOfEarlierReleasesIsResumed(t *testing.T) {
+	testenv.Simulation(t)
 	testenv.StorySince(t, "0.5.0", "linger", func(t *testing.T, story string) {
 		synctest.Test(t, func(t *testing.T) {
 			r := resumeStory(t, story, "lvs2")

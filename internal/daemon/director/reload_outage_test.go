@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
@@ -73,7 +74,7 @@ func (p *pairOfNodes) targetsOf(name string) (targets []healthcheck.Target) {
 func withServers(t *testing.T, name string, test func(*testing.T, *pairOfNodes)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			p := startWithFiles(t)
+			p := startWithoutTLS(t)
 			defer p.end()
 			p.setServers(serversWork)
 			test(t, p)
@@ -276,7 +277,7 @@ func TestConfirmDuringAnOutageNeedsForce(t *testing.T) {
 			_, err := backend.Confirm(t.Context(), api.ConfirmRequest{Force: true})
 			testenv.Must(t, err)
 			p.setServers(serversWork)
-			settle(time.Hour)
+			settle(pairsync.DefaultConfirm + time.Second)
 			p.wantRunning(wrongPort)
 		})
 	}
@@ -289,12 +290,13 @@ func TestServiceCanBeTakenDownOnPurpose(t *testing.T) {
 		settle(2 * time.Second)
 		_, err := p.nodes["lvs1"].director.backend.Confirm(t.Context(), api.ConfirmRequest{Force: true})
 		testenv.Must(t, err)
-		settle(time.Hour)
+		settle(pairsync.DefaultConfirm + time.Second)
 		p.wantRunning(text)
 	})
 }
 
 func TestChangeSurvivesAnOutageThatItDidNotCause(t *testing.T) {
+	testenv.Simulation(t)
 	fail := func(p *pairOfNodes) {
 		p.setServers(serversFail)
 		p.runChecks()
@@ -344,13 +346,15 @@ func TestChangeSurvivesAnOutageThatItDidNotCause(t *testing.T) {
 }
 
 func TestRemedyMentionsARecentReload(t *testing.T) {
-	for _, delay := range []time.Duration{time.Second, time.Hour} {
+	testenv.Simulation(t)
+	const noLongerRecent = 3 * time.Minute // see soonAfterReload in package verdictwatch
+	for _, delay := range []time.Duration{time.Second, noLongerRecent} {
 		withServers(t, delay.String(), func(t *testing.T, p *pairOfNodes) {
 			p.reloadTo(otherCheck, api.ReconfigureRequest{})
 			settle(delay)
 			p.setServers(serversFail)
 			p.runChecks()
-			settle(10 * time.Minute)
+			settle(noLongerRecent) // what counts is when the outage began
 			status, err := p.nodes["lvs1"].director.backend.Status(t.Context())
 			testenv.Must(t, err)
 			if got := status.Pair.Remedy; strings.Contains(got, "haldir rollback") != (delay == time.Second) {

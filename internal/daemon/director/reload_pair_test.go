@@ -46,9 +46,21 @@ address = "192.0.2.12"
 }
 
 // startWithFiles starts a pair with the same key and the same real file on both nodes.
-func startWithFiles(t *testing.T) *pairOfNodes {
+func startWithFiles(t *testing.T) *pairOfNodes { return startWithFilesOn(t, nil) }
+
+// startWithoutTLS is startWithFiles for tests that wait for minutes, and don't disturb the connections between the
+// nodes. The handshakes would take two thirds of their time.
+func startWithoutTLS(t *testing.T) *pairOfNodes {
+	return startWithFilesOn(t, &simulatedNetwork{trouble: sound, links: make(map[string]*simulatedLink)})
+}
+
+// startWithFilesOn connects the nodes through network, or with TLS if that's nil.
+func startWithFilesOn(t *testing.T, network *simulatedNetwork) *pairOfNodes {
 	segment := &applytest.Segment{}
 	p := startPairWith(t, func(n *testNode) {
+		if network != nil {
+			n.streams = network.connector(n.config.Node)
+		}
 		n.host.Segment = segment
 		n.path = filepath.Join(t.TempDir(), "haldir.toml")
 		n.adverts = n.keys
@@ -294,7 +306,7 @@ func TestReloadOfBothNodesKeepsOtherEdits(t *testing.T) {
 func TestCrossingReloadsLeaveOneConfiguration(t *testing.T) {
 	for delay := time.Duration(0); delay <= 20*time.Millisecond; delay += 5 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
-			p := startWithFiles(t)
+			p := startWithoutTLS(t)
 			defer p.end()
 			var done sync.WaitGroup
 			for i, name := range []string{"lvs1", "lvs2"} {

@@ -16,11 +16,12 @@ import (
 // An operator has reloaded the change on one node first, so only the other one changes. Only that one returns if it
 // is not confirmed.
 func TestNodeThatHadTheChangeKeepsIt(t *testing.T) {
+	testenv.Simulation(t)
 	for _, had := range []string{"lvs1", "lvs2"} {
 		for _, by := range []string{"lvs1", "lvs2", "the clock"} {
 			t.Run(had+" had it, undone by "+by, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					p := startWithFiles(t)
+					p := startWithoutTLS(t)
 					defer p.end()
 					p.nodes[had].writeConfig(configText(51, 7))
 					p.nodes[had].reconfigure(api.ReconfigureRequest{})

@@ -25,10 +25,16 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// make test-sequences continues after the default seeds.
+// make test-sequences continues after the seeds of make test.
 var (
-	sequences = flag.Int("sequences", 20, "how many sequences TestSimulatedPairs draws")
+	sequences = flag.Int("sequences", 40, "how many sequences TestSimulatedPairs draws")
 	firstSeed = flag.Int("seed", 0, "the seed of the first sequence of TestSimulatedPairs")
+)
+
+// How many of those sequences make test plays, and how many make test-all plays with the race detector.
+const (
+	shortSequences = 20
+	racedSequences = 3
 )
 
 // TestSimulatedPairs draws sequences of commands and faults, and compares the pair with what its operator may expect:
@@ -48,6 +54,12 @@ func TestSimulatedPairs(t *testing.T) {
 	for i := range *sequences {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			if i >= shortSequences {
+				testenv.Long(t)
+			}
+			if i >= racedSequences {
+				testenv.Simulation(t)
+			}
 			synctest.Test(t, func(t *testing.T) {
 				s := startSimulation(t, uint64(seed))
 				defer s.end()

@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -110,6 +111,7 @@ func TestSyncGroupReplacesAFailedMasterImmediately(t *testing.T) {
 }
 
 func TestSkewTimeStaysWhereItHasAPurpose(t *testing.T) {
+	testenv.Simulation(t)
 	kill := func(p proxyPair) { p.killProxy("lvs1") }
 	tests := map[string]struct {
 		change func(*testNode)

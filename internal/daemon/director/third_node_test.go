@@ -10,6 +10,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // startThreeNodes starts lvs1 as the master and two backups, all with a tracked server that's up. The chat receives
@@ -41,6 +42,7 @@ func startThreeNodes(t *testing.T, interval time.Duration) (*pairOfNodes, *chat)
 
 // This test must not ask lvs3 for its status, because that would refresh what it knows about the master.
 func TestThirdNodeNoticesANewMaster(t *testing.T) {
+	testenv.Simulation(t)
 	serverDies := func(p *pairOfNodes) { p.nodes["lvs1"].sendVerdict(checked.Target(), healthcheck.Down) }
 	events := map[string]func(*pairOfNodes){
 		"the master's server dies": serverDies,

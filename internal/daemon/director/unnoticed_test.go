@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 // Another director may have become master behind a partition, and clients may still use it.
 func TestMasterAnnouncesItsAddressesAgainWhenAnotherDirectorFallsSilentOrReturns(t *testing.T) {
+	testenv.Simulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		n := newSingleNode(t)
 		defer n.end()

@@ -23,6 +23,7 @@ import (
 // A load balancer in front of the pair never finds two masters while the role moves.
 func TestOneNodeAnswersAsMaster(t *testing.T) {
 	testenv.Long(t)
+	testenv.Simulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		p := startPairOn(t, &applytest.Segment{})
 		defer p.end()

@@ -2,6 +2,7 @@ package testenv
 
 import (
 	"flag"
+	"os"
 	"testing"
 )
 
@@ -26,4 +27,18 @@ func Abridged(tb testing.TB) bool {
 	}
 	tb.Attr(LongAttribute, "true")
 	return true
+}
+
+// SkipSimulationsVariable is the environment variable that makes Simulation skip. make test-all sets it while it uses
+// the race detector.
+const SkipSimulationsVariable = "HALDIR_TEST_SKIP_SIMULATIONS"
+
+// Simulation marks a test that plays so much simulated time that the race detector makes it too slow for CI. make
+// test-all runs it without the race detector, and make test-races runs it with.
+func Simulation(tb testing.TB) {
+	tb.Helper()
+	if os.Getenv(SkipSimulationsVariable) != "" {
+		tb.Attr(LongAttribute, "true")
+		tb.Skip("a long simulation: runs afterward, without the race detector")
+	}
 }
