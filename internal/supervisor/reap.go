@@ -51,14 +51,13 @@ func reapOrphans(ctx context.Context) {
 func zombies() map[int]bool {
 	found := make(map[int]bool)
 	self := strconv.Itoa(os.Getpid())
-	files, _ := filepath.Glob("/proc/[0-9]*/stat")
-	for _, file := range files {
-		state, parent := StateOf(file)
+	folders, _ := filepath.Glob("/proc/[1-9]*")
+	for _, folder := range folders {
+		state, parent := StateOf(filepath.Join(folder, "stat"))
 		if state != "Z" || parent != self {
 			continue
 		}
-		folder := filepath.Base(filepath.Dir(file))
-		if pid, err := strconv.Atoi(folder); err == nil {
+		if pid, err := strconv.Atoi(filepath.Base(folder)); err == nil {
 			found[pid] = true
 		}
 	}

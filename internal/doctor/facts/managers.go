@@ -104,10 +104,10 @@ func readOtherManagers() ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading this network namespace: %w", err)
 	}
-	names, _ := filepath.Glob("/proc/[0-9]*/comm") // fails only for an invalid pattern
+	folders, _ := filepath.Glob("/proc/[1-9]*") // fails only for an invalid pattern
 	var found []string
-	for _, name := range names {
-		comm, err := os.ReadFile(name)
+	for _, folder := range folders {
+		comm, err := os.ReadFile(filepath.Join(folder, "comm"))
 		if err != nil {
 			continue
 		}
@@ -115,7 +115,7 @@ func readOtherManagers() ([]string, error) {
 		if !slices.Contains(otherManagers, program) || slices.Contains(found, program) {
 			continue
 		}
-		nsPath := filepath.Join(filepath.Dir(name), "ns", "net")
+		nsPath := filepath.Join(folder, "ns", "net")
 		if ns, err := os.Readlink(nsPath); err == nil && ns == own {
 			found = append(found, program)
 		}

@@ -13,13 +13,13 @@ func Children(parent int) []int { return childrenByParent()[parent] }
 // childrenByParent reads all processes once. It doesn't use /proc/PID/task/TID/children, which some kernels lack.
 func childrenByParent() map[int][]int {
 	children := make(map[int][]int)
-	files, _ := filepath.Glob("/proc/[0-9]*/status") // the pattern is valid
-	for _, file := range files {
-		status, _ := os.ReadFile(file) // empty if the process has exited
+	folders, _ := filepath.Glob("/proc/[1-9]*") // the pattern is valid
+	for _, folder := range folders {
+		status, _ := os.ReadFile(filepath.Join(folder, "status")) // empty if the process has exited
 		_, rest, _ := strings.Cut(string(status), "\nPPid:\t")
 		line, _, _ := strings.Cut(rest, "\n")
 		if parent, err := strconv.Atoi(line); err == nil {
-			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
+			pid, _ := strconv.Atoi(filepath.Base(folder))
 			children[parent] = append(children[parent], pid)
 		}
 	}
