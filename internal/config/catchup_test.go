@@ -1,74 +1,76 @@
-package config
+package config_test
 
 import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/forwarding"
 )
 
 func TestCatchUpFollowsTheSlowestCheck(t *testing.T) {
 	const s = time.Second
-	quick := Check{Every: 2 * s, EveryDoubt: s, EveryDown: 4 * s, Timeout: s, Rise: 2, Fall: 3}
+	quick := config.Check{Every: 2 * s, EveryDoubt: s, EveryDown: 4 * s, Timeout: s, Rise: 2, Fall: 3}
 	tests := map[string]struct {
-		check Check
+		check config.Check
 		want  time.Duration
 	}{
 		"quick checks leave the copy": {quick, 10 * s},
 		"a rare check of down servers": {
-			Check{Every: 6 * s, EveryDoubt: s, EveryDown: 60 * s, Timeout: 3 * s, Rise: 1, Fall: 2}, 63 * s,
+			config.Check{Every: 6 * s, EveryDoubt: s, EveryDown: 60 * s, Timeout: 3 * s, Rise: 1, Fall: 2}, 63 * s,
 		},
-		"a high rise":       {Check{Every: 5 * s, Timeout: s, Rise: 4, Fall: 1}, 25 * s},
-		"a high fall":       {Check{Every: 3 * s, Timeout: 3 * s, Rise: 1, Fall: 4}, 24 * s},
-		"a very slow check": {Check{Every: time.Hour, Timeout: s, Rise: 2, Fall: 3}, 5 * time.Minute},
+		"a high rise":       {config.Check{Every: 5 * s, Timeout: s, Rise: 4, Fall: 1}, 25 * s},
+		"a high fall":       {config.Check{Every: 3 * s, Timeout: 3 * s, Rise: 1, Fall: 4}, 24 * s},
+		"a very slow check": {config.Check{Every: time.Hour, Timeout: s, Rise: 2, Fall: 3}, 5 * time.Minute},
 	}
 	for name, test := range tests {
-		service := Service{VRRP: "edge", Checks: []Check{quick}, Real: []Real{{Checks: []Check{test.check}}, {}}}
-		c := Config{Sync: &ConnectionSync{}, Services: []Service{service}}
-		if got := c.CatchUp(VRRP{Name: "edge"}); got != test.want {
+		servers := []config.Real{{Checks: []config.Check{test.check}}, {}}
+		service := config.Service{VRRP: "edge", Checks: []config.Check{quick}, Real: servers}
+		c := config.Config{Sync: &config.ConnectionSync{}, Services: []config.Service{service}}
+		if got := c.CatchUp(config.VRRP{Name: "edge"}); got != test.want {
 			t.Errorf("%s: %v, want %v", name, got, test.want)
 		}
 	}
 }
 
 func TestCatchUpAppliesToRoutersThatMoveSyncedServices(t *testing.T) {
-	c := Config{
-		Sync:       &ConnectionSync{},
-		Services:   []Service{{VRRP: "edge"}},
-		SyncGroups: []SyncGroup{{Members: []string{"edge", "inside"}}},
+	c := config.Config{
+		Sync:       &config.ConnectionSync{},
+		Services:   []config.Service{{VRRP: "edge"}},
+		SyncGroups: []config.SyncGroup{{Members: []string{"edge", "inside"}}},
 	}
-	waits := map[string]bool{"edge": true, RouterName("edge", true): true, "inside": true, "proxy": false}
+	waits := map[string]bool{"edge": true, config.RouterName("edge", true): true, "inside": true, "proxy": false}
 	for router, want := range waits {
-		if got := c.CatchUp(VRRP{Name: router}); (got > 0) != want {
+		if got := c.CatchUp(config.VRRP{Name: router}); (got > 0) != want {
 			t.Errorf("%s waits %v", router, got)
 		}
 	}
 	c.Sync = nil
-	if got := c.CatchUp(VRRP{Name: "edge"}); got != 0 {
+	if got := c.CatchUp(config.VRRP{Name: "edge"}); got != 0 {
 		t.Errorf("without the sync, edge waits %v", got)
 	}
 }
 
 func TestCatchUpDoesNotSeparateAVIPFromItsGateway(t *testing.T) {
-	edge := VRRP{Name: "edge", Interface: "eth0"}
-	inside := VRRP{Name: "inside", Interface: "eth1"}
-	withGateway := VRRP{Name: "edge", Interface: "eth0", Also: []ExtraAddress{{Interface: "eth1"}}}
-	group := []SyncGroup{{Members: []string{"edge", "inside"}}}
+	edge := config.VRRP{Name: "edge", Interface: "eth0"}
+	inside := config.VRRP{Name: "inside", Interface: "eth1"}
+	withGateway := config.VRRP{Name: "edge", Interface: "eth0", Also: []config.ExtraAddress{{Interface: "eth1"}}}
+	group := []config.SyncGroup{{Members: []string{"edge", "inside"}}}
 	tests := map[string]struct {
 		forward forwarding.Mode
-		blocks  []VRRP
-		groups  []SyncGroup
+		blocks  []config.VRRP
+		groups  []config.SyncGroup
 		waits   bool
 	}{
-		"a gateway that moves on its own": {forwarding.NAT, []VRRP{edge, inside}, nil, false},
-		"a gateway in the sync group":     {forwarding.NAT, []VRRP{edge, inside}, group, true},
-		"a gateway in the same block":     {forwarding.NAT, []VRRP{withGateway, inside}, nil, true},
-		"no other block":                  {forwarding.NAT, []VRRP{edge}, nil, true},
-		"snat needs no gateway":           {forwarding.SNAT, []VRRP{edge, inside}, nil, true},
+		"a gateway that moves on its own": {forwarding.NAT, []config.VRRP{edge, inside}, nil, false},
+		"a gateway in the sync group":     {forwarding.NAT, []config.VRRP{edge, inside}, group, true},
+		"a gateway in the same block":     {forwarding.NAT, []config.VRRP{withGateway, inside}, nil, true},
+		"no other block":                  {forwarding.NAT, []config.VRRP{edge}, nil, true},
+		"snat needs no gateway":           {forwarding.SNAT, []config.VRRP{edge, inside}, nil, true},
 	}
 	for name, test := range tests {
-		services := []Service{{VRRP: "edge", Forward: test.forward}, {VRRP: "inside", Forward: forwarding.DR}}
-		c := Config{Sync: &ConnectionSync{}, VRRP: test.blocks, SyncGroups: test.groups, Services: services}
+		services := []config.Service{{VRRP: "edge", Forward: test.forward}, {VRRP: "inside", Forward: forwarding.DR}}
+		c := config.Config{Sync: &config.ConnectionSync{}, VRRP: test.blocks, SyncGroups: test.groups, Services: services}
 		for _, v := range test.blocks {
 			if got := c.CatchUp(v); (got > 0) != test.waits {
 				t.Errorf("%s: %s waits %v", name, v.Name, got)

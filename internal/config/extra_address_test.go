@@ -1,17 +1,19 @@
-package config
+package config_test
 
 import (
 	"net/netip"
 	"testing"
+
+	"github.com/haldir-lb/haldir/internal/config"
 )
 
 func TestEachVIPKnowsItsInterface(t *testing.T) {
 	prefix := netip.MustParsePrefix
-	v := VRRP{
+	v := config.VRRP{
 		Interface:  "eth0",
 		Addresses:  []netip.Prefix{prefix("fe80::1/64"), prefix("2001:db8:1::1/64")},
-		Attributes: []ExtraAddress{{Prefix: prefix("2001:db8:1::1/64"), Interface: "eth1"}},
-		Also: []ExtraAddress{
+		Attributes: []config.ExtraAddress{{Prefix: prefix("2001:db8:1::1/64"), Interface: "eth1"}},
+		Also: []config.ExtraAddress{
 			{Prefix: prefix("192.0.2.100/24")},
 			{Prefix: prefix("10.0.0.1/24"), Interface: "eth2"},
 			{Prefix: prefix("fe80::1/64"), Interface: "eth2"},

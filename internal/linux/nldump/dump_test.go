@@ -1,4 +1,4 @@
-package nldump
+package nldump_test
 
 import (
 	"context"
@@ -6,14 +6,16 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/haldir-lb/haldir/internal/linux/nldump"
 )
 
 func TestWholeRetriesInterruptedReads(t *testing.T) {
 	calls := 0
-	got, err := Whole(t.Context(), func() ([]int, error) {
+	got, err := nldump.Whole(t.Context(), func() ([]int, error) {
 		calls++
 		if calls < 5 {
-			return []int{calls}, fmt.Errorf("listing: %w", ErrInterrupted)
+			return []int{calls}, fmt.Errorf("listing: %w", nldump.ErrInterrupted)
 		}
 		return []int{calls, calls}, nil
 	})
@@ -21,12 +23,12 @@ func TestWholeRetriesInterruptedReads(t *testing.T) {
 		t.Errorf("got %v, %v, want the fifth list", got, err)
 	}
 	calls = 0
-	got, err = Whole(t.Context(), func() ([]int, error) {
+	got, err = nldump.Whole(t.Context(), func() ([]int, error) {
 		calls++
-		return []int{1}, ErrInterrupted
+		return []int{1}, nldump.ErrInterrupted
 	})
-	if !errors.Is(err, ErrInterrupted) || got != nil || calls != Attempts {
-		t.Errorf("got %v, %v after %d calls, want an error after %d", got, err, calls, Attempts)
+	if !errors.Is(err, nldump.ErrInterrupted) || got != nil || calls != nldump.Attempts {
+		t.Errorf("got %v, %v after %d calls, want an error after %d", got, err, calls, nldump.Attempts)
 	}
 }
 
@@ -37,23 +39,23 @@ func TestWholeEndsWithOtherErrorsAndTheContext(t *testing.T) {
 		calls++
 		return []int{1}, broken
 	}
-	got, err := Whole(t.Context(), failing)
+	got, err := nldump.Whole(t.Context(), failing)
 	if !errors.Is(err, broken) || got != nil || calls != 1 {
 		t.Errorf("got %v, %v after %d calls, want %v after one", got, err, calls, broken)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancelling := func() ([]int, error) {
 		cancel()
-		return nil, ErrInterrupted
+		return nil, nldump.ErrInterrupted
 	}
-	if _, err := Whole(ctx, cancelling); !errors.Is(err, context.Canceled) {
+	if _, err := nldump.Whole(ctx, cancelling); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v after a cancellation", err)
 	}
 }
 
 func TestUniqueKeepsTheFirst(t *testing.T) {
 	firstLetter := func(s string) byte { return s[0] }
-	got := Unique([]string{"a1", "b1", "a2", "c1", "b2"}, firstLetter)
+	got := nldump.Unique([]string{"a1", "b1", "a2", "c1", "b2"}, firstLetter)
 	if !slices.Equal(got, []string{"a1", "b1", "c1"}) {
 		t.Errorf("got %v", got)
 	}
