@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"reflect"
 	"slices"
 	"sync"
 	"testing"
@@ -95,8 +96,11 @@ func mustRead(t *testing.T, h ipvsctl.Handle) ipvsctl.LiveTable {
 func wantTable(t *testing.T, h ipvsctl.Handle, want ipvsctl.Table) {
 	t.Helper()
 	live := mustRead(t, h)
-	if diff := cmp.Diff(want.Canonical(), live.Table(), comparer); diff != "" {
-		t.Errorf("unexpected table (-want +got):\n%s", diff)
+	want, got := want.Canonical(), live.Table()
+	if !reflect.DeepEqual(want, got) { // stricter than cmp, which takes long for thousands of destinations
+		if diff := cmp.Diff(want, got, comparer); diff != "" {
+			t.Errorf("unexpected table (-want +got):\n%s", diff)
+		}
 	}
 	for _, s := range live {
 		if s.Irregular != "" {
@@ -250,7 +254,8 @@ func failuresApart(t *testing.T, h ipvsctl.Handle) {
 }
 
 func manyOperations(t *testing.T, h ipvsctl.Handle) {
-	s := ipvsctl.Service{Key: tcp("192.0.2.1:80"), Scheduler: "wrr"}
+	// With wrr, the kernel would compute the greatest common divisor of all weights after each operation.
+	s := ipvsctl.Service{Key: tcp("192.0.2.1:80"), Scheduler: "rr"}
 	var ops []ipvsctl.Op
 	var want []error
 	ops = append(ops, opsToAdd(s)...)

@@ -24,9 +24,11 @@ const packageTimeout = 30 * time.Minute
 // the tests wait more than they compute.
 var parallelism = strconv.Itoa(2 * runtime.NumCPU())
 
-// longestFirst selects all packages, in the order that ends soonest.
+// longestFirst selects all packages, in the order that ends soonest. Packages whose tests mostly wait mustn't come last,
+// or the processors would have nothing to do in the meantime.
 var longestFirst = []string{
-	"./test/e2e", "./test/stories", "./test/examples", "./internal/daemon/director", "./test/acceptance", "./...",
+	"./test/e2e", "./test/stories", "./test/examples", "./internal/daemon/director", "./test/acceptance",
+	"./vrrp/...", "./realserver", "./internal/supervisor", "./...",
 }
 
 // here runs tests on this machine's kernel.

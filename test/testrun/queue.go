@@ -7,7 +7,9 @@ import (
 )
 
 // slowInGuest lists the packages that take longest in a test VM. They begin first, so that the test VMs end together.
-var slowInGuest = []string{"test/stories", "internal/doctor", "test/e2e", "ipvsctl/ipvsnl", "vrrp/vrrpsock"}
+var slowInGuest = []string{
+	"test/stories", "internal/doctor", "test/e2e", "ipvsctl/ipvsnl", "test/routed", "vrrp/vrrpsock",
+}
 
 // queue has the steps that no test VM has taken yet.
 type queue <-chan guest.Step

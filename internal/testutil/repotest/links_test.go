@@ -88,15 +88,26 @@ func readManual(t *testing.T) manual {
 	return pages
 }
 
+// headings has the anchors of each page in the manual.
+type headings map[string][]string
+
+func (m manual) headings() headings {
+	all := headings{}
+	for page, text := range m {
+		all[page] = anchors(text)
+	}
+	return all
+}
+
 // check reports an error unless the target exists and has its anchor.
-func (m manual) check(t *testing.T, from, target string) {
+func (h headings) check(t *testing.T, from, target string) {
 	t.Helper()
 	name, anchor, _ := strings.Cut(target, "#")
 	if _, err := os.Stat(filepath.Join(repository, name)); err != nil {
 		t.Errorf("%s refers to %s, which does not exist", from, name)
 		return
 	}
-	headingMissing := anchor != "" && !slices.Contains(anchors(m[name]), anchor)
+	headingMissing := anchor != "" && !slices.Contains(h[name], anchor)
 	if headingMissing {
 		t.Errorf("%s refers to %s, but there is no such heading", from, target)
 	}
@@ -104,16 +115,17 @@ func (m manual) check(t *testing.T, from, target string) {
 
 func TestLinksOfPagesHaveTargets(t *testing.T) {
 	pages := readManual(t)
+	targets := pages.headings()
 	for page, text := range pages {
 		for _, target := range linksOf(page, text) {
-			pages.check(t, page, target)
+			targets.check(t, page, target)
 		}
 	}
 }
 
 // Messages, help, comments, scripts, units and examples name pages by their path, also where they are installed.
 func TestPagesThatOtherFilesNameExist(t *testing.T) {
-	pages := readManual(t)
+	targets := readManual(t).headings()
 	found := 0
 	const (
 		beforePath     = `(?:^|[^\w/.-]|\.\./|/doc/haldir/)`
@@ -141,7 +153,7 @@ func TestPagesThatOtherFilesNameExist(t *testing.T) {
 			}
 			for _, m := range named.FindAllStringSubmatch(line, -1) {
 				found++
-				pages.check(t, name, m[1])
+				targets.check(t, name, m[1])
 			}
 		}
 		return nil
