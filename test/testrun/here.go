@@ -45,7 +45,8 @@ func (h here) run(ctx context.Context, r *runner, tests []name) (*testjson.Execu
 	cmd := exec.CommandContext(ctx, "go", h.goTestArgs(r.packages, tests)...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", r.requiredHere(), "HALDIR_BINARY="+haldir)
 	cmd.Env = append(cmd.Env, r.seeds...)
-	if h.race { // the race detector needs cgo, and everything has to be compiled again for it
+	cmd.Env = append(cmd.Env, testenv.SkipSimulationsVariable+"=") // whatever the caller has set
+	if h.race {                                                    // the race detector needs cgo, and everything has to be compiled again for it
 		cmd.Env = append(cmd.Env, "CGO_ENABLED=1", testenv.SkipSimulationsVariable+"=1")
 	}
 	return r.scan(cmd)

@@ -13,6 +13,7 @@ import (
 	"maps"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -125,7 +126,8 @@ func (r *runner) onThisKernel(ctx context.Context, kernels []string) (forGuests 
 	if err != nil {
 		return nil, err
 	}
-	if simulations := skips(e).of(postponed); r.all && len(simulations) > 0 {
+	if r.all && len(r.long) > 0 {
+		simulations := slices.Compact(slices.SortedFunc(slices.Values(r.long), compare))
 		r.heading("Long simulations, without the race detector")
 		if _, err := r.runAndRecord(ctx, here{}, simulations); err != nil {
 			return nil, err
@@ -160,6 +162,7 @@ func (r *runner) runAndRecord(ctx context.Context, at place, tests []name) (*tes
 func (r *runner) record(ctx context.Context, at place, tests []name, e *testjson.Execution) error {
 	found := outcomesOf(e)
 	maps.Copy(r.whySkipped, skipMessages(e))
+	r.long = append(r.long, skippedAsLong(e)...)
 	for _, n := range found.of(failed) {
 		if ctx.Err() != nil {
 			break
@@ -173,6 +176,7 @@ func (r *runner) record(ctx context.Context, at place, tests []name, e *testjson
 		if err != nil {
 			return errors.Join(err, ctx.Err())
 		}
+		r.long = append(r.long, skippedAsLong(again)...)
 		found.mergeRepetition(n, outcomesOf(again))
 	}
 	r.found.merge(found)

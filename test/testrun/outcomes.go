@@ -119,6 +119,16 @@ func skips(e *testjson.Execution) outcomes {
 	return found
 }
 
+// skippedAsLong returns the tests that skipped because they take long, or that have a subtest that did.
+func skippedAsLong(e *testjson.Execution) (tests []name) {
+	for _, t := range e.Skipped() {
+		if t.Attributes[testenv.LongAttribute] != "" {
+			tests = append(tests, nameOf(t))
+		}
+	}
+	return tests
+}
+
 // endedEarly reports whether a package was not built or crashed, so that some tests might not have run. If a package
 // ran to the end with failed tests, its output contains the line FAIL.
 func endedEarly(p *testjson.Package) bool {

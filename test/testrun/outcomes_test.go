@@ -152,11 +152,15 @@ func runTestdata(t *testing.T, pkg string) (map[string]outcome, string) {
 	if _, err := r.runAndRecord(t.Context(), here{race: true}, []name{{pkg: "./testdata/" + pkg}}); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}
+	return byTest(r.found), out.String()
+}
+
+func byTest(found outcomes) map[string]outcome {
 	results := make(map[string]outcome)
-	for n, result := range r.found {
+	for n, result := range found {
 		results[n.test] = result
 	}
-	return results, out.String()
+	return results
 }
 
 func TestAFailureIsRepeatedOnce(t *testing.T) {
@@ -189,25 +193,40 @@ func TestADataRaceFailsTheRunEvenIfARetryWouldPass(t *testing.T) {
 	}
 }
 
-func TestSimulationsRunAfterwardWithoutTheRaceDetector(t *testing.T) {
+// testAll runs a package in testdata as make test-all does on this kernel. It returns the results by test, and the
+// output.
+func testAll(t *testing.T, pkg string) (map[string]outcome, string) {
+	t.Helper()
 	testenv.Long(t)
-	t.Setenv(testenv.SkipSimulationsVariable, "") // make test-all sets it for this test too
+	t.Setenv(testenv.SkipSimulationsVariable, "1") // as make test-all does for this test
+	t.Setenv("STORY_MARK", filepath.Join(t.TempDir(), "mark"))
 	var out bytes.Buffer
 	r := newRunner(&out)
 	r.all = true
-	r.packages = []string{"./testdata/simulated"}
+	r.packages = []string{"./testdata/" + pkg}
 	if _, err := r.onThisKernel(t.Context(), nil); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}
-	const pkg = module + "test/testrun/testdata/simulated"
-	want := outcomes{
-		{pkg, "TestRaces"}:                  raced,
-		{pkg, "TestSimulationRaces"}:        passed,
-		{pkg, "TestSimulationFails"}:        failed,
-		{pkg, "TestSimulationOfAPartFails"}: failed,
+	return byTest(r.found), out.String()
+}
+
+func TestSimulationsRunAfterwardWithoutTheRaceDetector(t *testing.T) {
+	got, out := testAll(t, "simulated")
+	want := map[string]outcome{
+		"TestRaces":                  raced,
+		"TestSimulationRaces":        passed,
+		"TestSimulationFails":        failed,
+		"TestSimulationOfAPartFails": failed,
 	}
-	if diff := cmp.Diff(want, r.found); diff != "" {
-		t.Errorf("unexpected outcomes (-want +got)\n%s\n%s", diff, &out)
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("unexpected outcomes (-want +got)\n%s\n%s", diff, out)
+	}
+}
+
+func TestSimulationsThatOnlyARetryReachesRunToo(t *testing.T) {
+	got, out := testAll(t, "crashing")
+	if got["TestSimulationFails"] != failed {
+		t.Errorf("the outcomes are %v, want the simulation to have failed\n%s", got, out)
 	}
 }
 

@@ -30,6 +30,7 @@ type runner struct {
 
 	found      outcomes // the results of the tests so far, and of make lint
 	whySkipped map[name]string
+	long       []name // the tests that have skipped all or part of their work because it takes long, in any run or retry
 	linting    sync.WaitGroup
 	activity   *activity
 

@@ -33,8 +33,8 @@ func Abridged(tb testing.TB) bool {
 // the race detector.
 const SkipSimulationsVariable = "HALDIR_TEST_SKIP_SIMULATIONS"
 
-// Simulation marks a test that plays so much simulated time that the race detector makes it too slow for CI. make
-// test-all runs it without the race detector, and make test-races runs it with.
+// Simulation marks a test that plays so much simulated time that the race detector makes it too slow for CI. Only
+// make test-races runs it with the race detector.
 func Simulation(tb testing.TB) {
 	tb.Helper()
 	if os.Getenv(SkipSimulationsVariable) != "" {
