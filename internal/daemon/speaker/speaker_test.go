@@ -220,6 +220,9 @@ func TestHelloIsAnsweredWithTheState(t *testing.T) {
 		if !s.At.Equal(time.Now()) {
 			t.Errorf("the state was read at %v, want now", s.At)
 		}
+		if !s.TakesPartners {
+			t.Error("during a downgrade, a 0.13.0 director wouldn't describe the other nodes to this speaker")
+		}
 		r.becomeMaster()
 		r.send(supervisor.KindHello, supervisor.Hello{PID: 2})
 		s = receive[State](r, KindState)
