@@ -53,7 +53,7 @@ func TLS(purpose string, keys ...Key) (*tls.Config, error) {
 		InsecureSkipVerify:     true, // VerifyConnection replaces the check of names and authorities
 		SessionTicketsDisabled: true, // each connection proves the key anew
 		VerifyConnection:       verify,
-		// These share one key. With the default list, each connection would also generate a P-384 key, which is slow.
+		// Both use the same X25519 key share. With the default list, each connection would also generate a slow P-384 one.
 		CurvePreferences: []tls.CurveID{tls.X25519MLKEM768, tls.X25519},
 	}, nil
 }

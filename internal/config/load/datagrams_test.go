@@ -40,7 +40,7 @@ func TestUDPSchedulerBalancesOrIsWarnedOf(t *testing.T) {
 	}
 }
 
-// The last release uses wlc here, and both nodes have to agree on the digest during an upgrade.
+// Every release computes the digest with wlc here, and confirmed.json stores it.
 func TestDerivedSchedulerKeepsTheDigest(t *testing.T) {
 	unset := loadText(t, syslogService+"one_packet = true", testHost())
 	set := loadText(t, syslogService+"one_packet = true\nscheduler = 'wlc'", testHost())

@@ -50,7 +50,7 @@ func TestLingerIsDerivedOnlyForPlainLayouts(t *testing.T) {
 	}
 }
 
-// The last release derives nothing, and has to compute the same digest.
+// Every release leaves a derived linger out of the digest, which confirmed.json stores.
 func TestDerivedLingerIsAChangeButNotInTheDigest(t *testing.T) {
 	derived := loadText(t, lingerBlock+proxyTracker, testHost())
 	off := loadText(t, lingerBlock+proxyTracker+"linger = '0s'", testHost())

@@ -111,7 +111,7 @@ func TestSorryServerOnlyDrainsForTheWebOrOnRequest(t *testing.T) {
 	}
 }
 
-// The last release has fixed defaults, so its digest is the same whether or not a config spells them out.
+// Every release computes the digest with fixed defaults, so it's the same whether or not a config spells them out.
 func TestSettingADerivedDefaultIsAChange(t *testing.T) {
 	tests := []struct {
 		service, setting, change string
