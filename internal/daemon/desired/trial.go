@@ -119,6 +119,51 @@ func (t *Trial) Share(other *Trial, checks []healthcheck.Target) (remaining []he
 	return remaining
 }
 
+// BelowQuorum returns the listeners that would lose their quorum if the config replaced the running one. A real server
+// that's new at a listener may still be starting, so its failure only counts if a new check also fails on a server that
+// was there before.
+func (t *Trial) BelowQuorum(running Inputs) map[ipvsctl.ServiceKey]bool {
+	type use struct {
+		listener ipvsctl.ServiceKey
+		server   ipvsctl.DestKey
+	}
+	existing := make(map[use]bool)
+	for listen, s := range config.Listeners(running.Config.Services) {
+		for _, real := range s.At(listen).Real {
+			existing[use{ServiceKey(*s, listen), DestKey(real, listen)}] = true
+		}
+	}
+
+	below := make(map[ipvsctl.ServiceKey]bool)
+	var servers []member
+	for listen, s := range config.Listeners(t.in.Config.Services) {
+		s := s.At(listen)
+		key := ServiceKey(s, listen)
+		servers = members(servers, &s, listen, &t.in)
+		var added []int
+		checkIsSuspect := false
+		for i, real := range s.Real {
+			if !existing[use{key, DestKey(real, listen)}] {
+				added = append(added, i)
+			} else if slices.ContainsFunc(t.idsOf(&s, i, listen), t.failsNewCheck) {
+				checkIsSuspect = true
+			}
+		}
+		if !checkIsSuspect {
+			for _, i := range added {
+				servers[i].health = healthcheck.Unknown
+			}
+		}
+		below[key] = decidePool(policyOf(&s), servers, running.Pools[key].Quorum, t.in.Now).Below()
+	}
+	return below
+}
+
+// failsNewCheck reports whether the check with this target ID is new or has changed, and has failed.
+func (t *Trial) failsNewCheck(id string) bool {
+	return t.isNew[id] && t.in.Health[id].Status == healthcheck.Down
+}
+
 // Pools returns the pools that follow from the verdicts so far. before holds the pools that they would replace, for the
 // quorum's hysteresis, and may be nil.
 func (t *Trial) Pools(before map[ipvsctl.ServiceKey]Pool) map[ipvsctl.ServiceKey]Pool {
@@ -139,7 +184,6 @@ func (t *Trial) Untried() (count int) {
 
 // Failures returns a line for each real server that a new check would keep out of its pool.
 func (t *Trial) Failures() (lines []string) {
-	failsNewCheck := func(id string) bool { return t.isNew[id] && t.in.Health[id].Status == healthcheck.Down }
 	described := make(map[ServerName]bool)
 	var servers []member
 	for listen, s := range config.Listeners(t.in.Config.Services) {
@@ -150,7 +194,7 @@ func (t *Trial) Failures() (lines []string) {
 				continue
 			}
 			ids := t.idsOf(&s, i, listen)
-			failed := slices.IndexFunc(ids, failsNewCheck)
+			failed := slices.IndexFunc(ids, t.failsNewCheck)
 			name := ServerName{s.Name, s.Real[i].String()}
 			if failed < 0 || described[name] {
 				continue

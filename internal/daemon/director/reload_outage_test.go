@@ -101,6 +101,8 @@ func TestReloadThatLosesAQuorumNeedsForce(t *testing.T) {
 	changes := map[string]string{
 		"check":   wrongPort,
 		"weights": configText(51, 0) + "weight = 0\n",
+
+		"check and a new server": wrongPort + thirdServer,
 	}
 	for name, text := range changes {
 		withServers(t, name, func(t *testing.T, p *pairOfNodes) {
@@ -142,6 +144,15 @@ func TestReloadIsOnlyRefusedForAQuorumThatItLoses(t *testing.T) {
 			t.Errorf("warnings %q, want one about the new check", losses)
 		}
 	})
+	for name, text := range map[string]string{"the same check": configText(51, 1), "another check": otherCheck} {
+		withServers(t, "new servers are still starting, with "+name, func(t *testing.T, p *pairOfNodes) {
+			p.setServers(func(t healthcheck.Target) bool { return !strings.Contains(t.ID, "192.0.2.2") })
+			swapped := strings.NewReplacer("192.0.2.11", "192.0.2.21", "192.0.2.12", "192.0.2.22").Replace(text)
+			if losses := apply(p, swapped); !mentions(losses, "real server 192.0.2.21 ") {
+				t.Errorf("warnings %q, want one about 192.0.2.21", losses)
+			}
+		})
+	}
 	withServers(t, "the checks have no result", func(t *testing.T, p *pairOfNodes) {
 		for _, n := range p.nodes {
 			n.passes.Store(nil)

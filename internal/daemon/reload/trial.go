@@ -47,8 +47,8 @@ func (r *Reloader) tryChecks(ctx context.Context, next *config.Config) (warnings
 		warnings = append(warnings, checks+" could not be tried in advance")
 	}
 
-	pools := trial.Pools(running.Pools)
-	lost := func(key ipvsctl.ServiceKey) bool { return works(key) && pools[key].Below() }
+	below := trial.BelowQuorum(running)
+	lost := func(key ipvsctl.ServiceKey) bool { return works(key) && below[key] }
 	if len(servicesAt(next, lost)) == 0 {
 		return warnings, nil, nil
 	}
