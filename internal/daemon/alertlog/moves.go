@@ -62,6 +62,8 @@ type move struct {
 	other   string // the other master; empty if none is known
 	cause   string
 	request journal.Request
+	// unanswered is true if this node resigned and waited for a successor in vain.
+	unanswered bool
 }
 
 // moveSentence returns the log line for a move. It's a warning if a failure caused the move.
@@ -79,8 +81,10 @@ func moveSentence(m move, reason vrrp.Reason) sentence {
 		message = "became master"
 	case failed:
 		message = "gave up the master role"
-	case m.other == "":
+	case m.unanswered:
 		message = "resigned; no successor was heard"
+	case m.other == "":
+		message = "resigned"
 	}
 	s := newSentence(slog.LevelInfo, message, other, attr{"cause", m.cause})
 	s.move = m

@@ -1,12 +1,16 @@
 package alertlog
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -82,6 +86,39 @@ func TestGivingWayIsOnlyPlannedIfTheOtherNodeWasBackup(t *testing.T) {
 		logger.Transition(yield, desired.Role{}, Intent{}, logger.v.Now)
 		if events := logger.Advance(logger.v); len(events) != 1 || events[0].Move.Kind != test.want {
 			t.Errorf("%s: %+v, want one move of the kind %s", name, events, test.want)
+		}
+	}
+}
+
+// In a failback, a group follows its first member to backup before the others have heard the new master.
+func TestGroupThatGivesWayNamesItsSuccessor(t *testing.T) {
+	logger := newTestLogger(t)
+	logger.hear(peermsg.Router{State: "master"}, false /* maintenance */)
+	c := configtest.Pair("lvs2")
+	second := c.VRRP[0]
+	second.Name = "inner"
+	c.VRRP = append(c.VRRP, second)
+	c.SyncGroups = []config.SyncGroup{{Name: "both", Members: []string{"edge", "inner"}}}
+	logger.v.Index = nodeview.NewIndex(c)
+	logger.v.Roles = map[string]desired.Role{
+		"edge":  {State: vrrp.Backup, Reason: vrrp.ReasonHigherPriority, Master: lvs1},
+		"inner": {State: vrrp.Backup, Reason: vrrp.ReasonGroupYielded},
+	}
+	follows := vrrp.Transition{Router: "inner", From: vrrp.Master, To: vrrp.Backup, Reason: vrrp.ReasonGroupYielded}
+	logger.Transition(follows, desired.Role{}, Intent{}, start)
+	if events := logger.Advance(logger.v); len(events) != 1 || events[0].Move.To != "lvs1" {
+		t.Errorf("%+v, want one move to lvs1", events)
+	}
+}
+
+func TestOnlyAWaitInVainDeniesASuccessor(t *testing.T) {
+	for reason, want := range map[vrrp.Reason]bool{vrrp.ReasonHandoverTimeout: true, vrrp.ReasonSuccessor: false} {
+		logger := newTestLogger(t)
+		end := vrrp.Transition{Router: "edge", From: vrrp.Leaving, To: vrrp.Init, Reason: reason}
+		logger.Transition(end, desired.Role{}, Intent{}, start)
+		logger.Advance(logger.v)
+		if got := logger.text.String(); strings.Contains(got, "no successor was heard") != want {
+			t.Errorf("%s: the log has %q", reason, got)
 		}
 	}
 }
