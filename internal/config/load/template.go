@@ -25,6 +25,7 @@ type host struct {
 	vips map[netip.Addr]bool // the VIPs of all blocks that have been read so far
 
 	results map[string]string // results by template
+	budget  templateBudget
 
 	// The results of Options.Addresses: all addresses, including VIPs, and the error.
 	addresses []HostAddress
@@ -173,6 +174,9 @@ func templateReason(err error) string {
 //
 // The result literalText is the literal text of the template, outside its actions.
 func (h *host) expand(text string, addresses []HostAddress) (output, literalText string, err error) {
+	if len(text) > maxTemplateLength {
+		return "", "", fmt.Errorf("it's longer than %d KiB", maxTemplateLength>>10)
+	}
 	all := make(sockaddr.IfAddrs, 0, len(addresses))
 	for _, a := range addresses {
 		ip, err := sockaddr.NewIPAddr(a.Prefix.String())
@@ -188,6 +192,7 @@ func (h *host) expand(text string, addresses []HostAddress) (output, literalText
 		Funcs(sockaddrtemplate.FilterFuncs).
 		Funcs(sockaddrtemplate.HelperFuncs).
 		Funcs(replacements).
+		Funcs(h.budget.functions()).
 		Parse(text)
 	if err != nil {
 		return "", "", err
@@ -200,11 +205,8 @@ func (h *host) expand(text string, addresses []HostAddress) (output, literalText
 			literalText += string(literal.Text)
 		}
 	}
-	var out strings.Builder
-	if err := t.Execute(&out, all); err != nil {
-		return "", "", err
-	}
-	return out.String(), strings.TrimSpace(literalText), nil
+	output, err = h.budget.execute(t, len(text), all)
+	return output, strings.TrimSpace(literalText), err
 }
 
 // resolve parses the value of f, or the result of its template.

@@ -55,6 +55,41 @@ func TestTemplate(t *testing.T) {
 	}
 }
 
+func TestTemplatesHaveALimit(t *testing.T) {
+	const endless = `{{ range 9999999999 }}{{ end }}`
+	tooMuch := errTemplateWork.Error()
+	grow := func(step string) string { return `{{ $s := "\\" }}{{ range 99 }}{{ $s = ` + step + ` }}{{ end }}` }
+	tests := []struct{ template, want string }{
+		{endless, tooMuch},
+		{`{{ if 0 }}{{ else }}{{ with 1 }}` + endless + `{{ end }}{{ end }}`, tooMuch},
+		{`{{ define "x" }}` + endless + `{{ end }}{{ template "x" }}`, tooMuch},
+		{`{{ define "x" }}{{ if . }}{{ template "x" slice . 1 }}{{ template "x" slice . 1 }}{{ end }}{{ end }}` +
+			`{{ template "x" "` + strings.Repeat("x", 60) + `" }}`, tooMuch},
+		{grow(`print $s $s`), tooMuch},
+		{grow(`printf "%[1]s%[1]s" $s`), tooMuch},
+		{grow(`html $s $s`), tooMuch},
+		{grow(`join "name" $s $`), tooMuch},
+		{`{{ printf "%999999d" 1 }}`, "below 100"},
+		{`{{ printf "%*d" 999999 1 }}`, "below 100"},
+		{`{{ 1 }}` + strings.Repeat(" ", maxTemplateLength), "longer than 16 KiB"},
+	}
+	for _, test := range tests {
+		h := newHost(testHost())
+		_, prob, causedByHost := h.singleResult(test.template, h.preferIPv4)
+		if !strings.Contains(prob.message, test.want) || causedByHost {
+			t.Errorf("%.99s fails with %q, want %q", test.template, prob.message, test.want)
+		}
+	}
+
+	const loop = `{{ range . }}{{ if eq .Name "eth10" }}{{ printf "%s:%02d" (attr "address" .) 80 }}{{ end }}{{ end }}`
+	h := newHost(testHost())
+	for range 1000 {
+		if got, prob, _ := h.singleResult(loop, h.preferIPv4); got != "10.1.0.2:80" {
+			t.Fatalf("an ordinary loop gives %q, %q", got, prob.message)
+		}
+	}
+}
+
 // TestTemplateVIP checks that a template never yields a virtual address, even if that comes from another template.
 func TestTemplateVIP(t *testing.T) {
 	const addresses = `"192.0.2.100/24", '{{ GetInterfaceIPs "eth10" }}/16'`

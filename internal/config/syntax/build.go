@@ -1,6 +1,7 @@
 package syntax
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -10,6 +11,13 @@ import (
 const (
 	maxDepth      = 32  // of tables and lists; the schema needs less than 8
 	maxNameLength = 256 // in bytes, of the full name of a table or list, such as service.check.expect
+)
+
+// Without these limits, a text of a few megabytes could take gigabytes of memory.
+const (
+	maxValues = 2_000_000 // in a text, including tables and lists; a real server has about three
+	// maxSettingSize limits the sum of scope.size over the values in one setting, which the decoder gets in one piece.
+	maxSettingSize = 2_000_000 // a real server in a list has about 11
 )
 
 // pieceLength is how many bytes of settings the decoder gets at a time, rounded up to a whole line. It holds on to the
@@ -27,6 +35,9 @@ type scope struct{ depth, nameLength int }
 // below returns the scope of a key's value.
 func (s scope) below(key string) scope { return scope{s.depth + 1, s.nameLength + len(key)} }
 
+// size is proportional to the memory that the decoder needs for the full name of a value.
+func (s scope) size() int { return s.depth + s.nameLength/32 }
+
 // treeBuilder skims a text for the positions of its keys and values, which the decoder doesn't report. It doesn't
 // check the grammar, so what it builds from an invalid text is meaningless.
 type treeBuilder struct {
@@ -35,6 +46,10 @@ type treeBuilder struct {
 	schema  Schema
 	scalars []*Node // the single values in the current piece, whose kinds are left to the decoder
 	spare   []Node  // allocated nodes that newNode has not used yet
+
+	values      int    // how many values it has read
+	settingAt   uint32 // where the current setting starts
+	settingSize int    // see maxSettingSize
 }
 
 func newTreeBuilder(text string, schema Schema) *treeBuilder {
@@ -71,20 +86,40 @@ func (b *treeBuilder) settings(table *Node, in scope) *Error {
 		if full || b.atHeader() || b.peek() == endOfText {
 			return nil
 		}
+		b.settingAt = b.at
+		b.settingSize = 0
 		if err := b.keyValue(table, in); err != nil {
 			return err
 		}
 	}
 }
 
+// count adds a value to the totals, and returns an error if they exceed a limit.
+func (b *treeBuilder) count(in scope) *Error {
+	b.values++
+	b.settingSize += in.size()
+	var cause Cause
+	switch {
+	case b.values > maxValues:
+		cause = Cause{Message: fmt.Sprintf("this file has more than %d values", maxValues), Legal: withinLimits}
+	case b.settingSize > maxSettingSize:
+		cause = Cause{Message: "this value is too large", Legal: "a [[header]] for each table of a long list"}
+	default:
+		return nil
+	}
+	return &Error{Start: int(b.settingAt), Cause: cause}
+}
+
 // header reads the line of a header, and finds or creates its table.
 func (b *treeBuilder) header() (*Node, scope, *Error) {
 	start := b.at
+	b.settingAt = start
+	b.settingSize = 0
 	list := strings.HasPrefix(b.text[start:], "[[")
 	b.skipAll("[")
 	k, err := b.key(b.root, scope{}, start)
 	if err == nil {
-		err = k.scope.check(k.at)
+		err = cmp.Or(k.scope.check(k.at), b.count(k.scope))
 	}
 	if err != nil {
 		return nil, scope{}, err
@@ -142,6 +177,9 @@ func (b *treeBuilder) key(table *Node, in scope, start uint32) (lastPart, *Error
 		}
 		c := table.Child(name)
 		if c == nil {
+			if err := b.count(in); err != nil {
+				return lastPart{}, err
+			}
 			c = table.add(b.newTable(name, start, Implicit))
 		}
 		if c.isTableArray() {
@@ -177,6 +215,9 @@ func (b *treeBuilder) keyValue(table *Node, in scope) *Error {
 
 // value reads a value.
 func (b *treeBuilder) value(in scope) (n *Node, err *Error) {
+	if err := b.count(in); err != nil {
+		return nil, err
+	}
 	n = b.newNode(Node{KeyAt: b.at, Start: b.at})
 	switch b.peek() {
 	case '[':

@@ -75,6 +75,9 @@ func parse(text string, schema Schema) (*Node, error) {
 
 // decodePiece decodes what b has read since the offset start. If b stopped with treeErr, it returns the earlier error.
 func (b *treeBuilder) decodePiece(start uint32, treeErr *Error) (any, error) {
+	if b.settingSize > maxSettingSize { // even the part that b has read would take long to decode
+		return nil, treeErr
+	}
 	values, refused := decode(b.pieceText(start))
 	if refused != nil {
 		refused.at += int(start)

@@ -186,3 +186,33 @@ func TestParseAllocatesInProportionToTheText(t *testing.T) {
 		}
 	}
 }
+
+func TestHugeSettingIsRefusedBeforeItIsDecoded(t *testing.T) {
+	text := "a = 1\nb = {" + numbered("k%06d"+strings.Repeat(".a", 29)+" = 1,", 15_000) + "}"
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, err := Parse(text, anyKeys{})
+	runtime.ReadMemStats(&after)
+	if err == nil || err.Start != strings.Index(text, "b") {
+		t.Errorf("got %v, want an error at the start of b", err)
+	}
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 50<<20 {
+		t.Errorf("that took %d bytes", allocated)
+	}
+}
+
+func TestLimitsLeaveRoomForALongList(t *testing.T) {
+	const servers = 150_000
+	b := newTreeBuilder("real = ["+strings.Repeat(`{ address = "192.0.2.1", weight = 3 },`, servers)+"]", anyKeys{})
+	if err := b.settings(b.root, scope{}.below("service")); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestNumberOfValuesIsLimited(t *testing.T) {
+	b := newTreeBuilder("a.b = [1]\nc = 1", anyKeys{})
+	b.values = maxValues - 3
+	if err := b.settings(b.root, scope{}); err == nil || err.Start != strings.Index(b.text, "c") {
+		t.Errorf("got %v, want an error at c", err)
+	}
+}
