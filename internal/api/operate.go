@@ -135,7 +135,7 @@ type ReconfigureRequest struct {
 	Confirm Milliseconds `json:"confirm_ms,omitempty"`
 	// Pair applies this node's config files on all nodes with the same pair key.
 	Pair bool `json:"pair,omitempty"`
-	// Force applies a change even if a working service would fall below its quorum.
+	// Force applies a change even if a working service would fall below its quorum, or a new tracker fails on the master.
 	Force bool `json:"force,omitempty"`
 	// Change contains files that replace this node's config files. Only another node with the same pair key can apply a
 	// change. Other clients can send one only for a dry run.

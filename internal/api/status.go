@@ -127,6 +127,11 @@ type ReloadResult struct {
 	// BelowQuorum names the working services that would fall below their quorum, so that the change needs force. Only a
 	// dry run sets it.
 	BelowQuorum []string `json:"below_quorum,omitempty"`
+	// Trackers describes the new and changed trackers that fail now, or that couldn't be tried.
+	Trackers []string `json:"trackers,omitempty"`
+	// FailingBlocks names the blocks whose VIPs this node holds and for which such a tracker fails, so that the change
+	// needs force. Only a dry run sets it.
+	FailingBlocks []string `json:"failing_blocks,omitempty"`
 	// Until is when the change will be undone unless an operator confirms it. It is absent otherwise.
 	Until *time.Time `json:"until,omitempty"`
 	// RolledBack is when a previous config replaced the one on disk. It is absent while the config on disk is

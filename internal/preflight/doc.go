@@ -10,8 +10,8 @@
 //   - [Firewall] predicts whether the firewall would block clients after a config change.
 //
 // The main callers are haldir check and haldir init. [Director] runs the first two tests and a few smaller ones for
-// haldir check --director. Before a reload, haldir reload calls [NewTrackers], and the daemon calls [LacksSNAT],
-// [LacksLinger] and [Firewall.Stopped].
+// haldir check --director. Before a reload, the daemon calls [LacksSNAT], [LacksLinger] and [Firewall.Stopped], and
+// uses a [TrackerExplainer] for the new trackers that fail.
 //
 // The checks and rules to try come from package desired, so they're the ones that the daemon would use. Most results
 // are [config.Diagnostics]. An error means that the config is known not to work here. A test that can't tell, for

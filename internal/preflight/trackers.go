@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -14,7 +13,6 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
-	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
@@ -22,7 +20,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/spelling"
-	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
 // failedTracker is a tracker whose check failed when tryTrackers ran it on this host.
@@ -31,8 +28,6 @@ type failedTracker struct {
 	name    string
 	tracker config.Tracker
 	result  healthcheck.Result
-	// effect is what the tracker would do to its virtual router if it were down and had never been up.
-	effect track.Factor
 }
 
 // trialTimeout caps the timeout of each check that tryTrackers runs.
@@ -73,17 +68,7 @@ func tryTrackers(ctx context.Context, cfg *config.Config, wanted func(config.Tra
 			return
 		}
 		u := uses[t.ID]
-		var neverUp desired.TrackerStates
-		effect := neverUp.Factor(cfg, u.router, u.Tracker)
-		effect.Status = track.Down
-		effect.NotLeader = r.Reason == healthcheck.ReasonNotLeader
-		failed = append(failed, failedTracker{
-			router:  u.router.Name,
-			name:    u.Name(),
-			tracker: u.Tracker,
-			result:  r,
-			effect:  effect,
-		})
+		failed = append(failed, failedTracker{router: u.router.Name, name: u.Name(), tracker: u.Tracker, result: r})
 	})
 	slices.SortFunc(failed, func(a, b failedTracker) int {
 		return cmp.Or(strings.Compare(a.router, b.router), strings.Compare(a.name, b.name))
@@ -96,6 +81,24 @@ func tryTrackers(ctx context.Context, cfg *config.Config, wanted func(config.Tra
 func Misdirected(t config.Tracker, onPort []facts.Server) string {
 	refused := healthcheck.Result{Reason: healthcheck.ReasonRefused}
 	return describeFailure(t, refused, localServers{tcp: onPort, udp: onPort}) // they use the tracker's protocol
+}
+
+// TrackerExplainer explains why trackers fail on this host. The zero value is ready to use.
+type TrackerExplainer struct {
+	servers *localServers // listed when they're first needed
+}
+
+// Explain returns a line that says why a tracker is down and, if we know, how to fix it. v is the verdict of its check,
+// if it has one.
+func (e *TrackerExplainer) Explain(t config.Tracker, v healthcheck.Verdict) string {
+	if t.Check == nil {
+		return "tracker " + t.Name() + " is down on this host"
+	}
+	if e.servers == nil {
+		servers, _ := readLocalServers() // only for better advice
+		e.servers = &servers
+	}
+	return describeFailure(t, healthcheck.Result{Reason: v.Reason, Detail: v.Detail, StatusCode: v.StatusCode}, *e.servers)
 }
 
 // describeFailure returns a line that says why a tracker's check failed and, if we know, how to fix it.
@@ -335,7 +338,8 @@ func Trackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warni
 		return withPrograms || t.Check.Type != "exec"
 	}
 	// It's normal for a replica not to be the leader.
-	failed := slices.DeleteFunc(tryTrackers(ctx, cfg, wanted), func(f failedTracker) bool { return f.effect.NotLeader })
+	notLeader := func(f failedTracker) bool { return f.result.Reason == healthcheck.ReasonNotLeader }
+	failed := slices.DeleteFunc(tryTrackers(ctx, cfg, wanted), notLeader)
 	if len(failed) == 0 && !slices.ContainsFunc(cfg.Blocks(), func(v config.VRRP) bool { return needsTracker(cfg, v) }) {
 		return nil, nil
 	}
@@ -348,61 +352,4 @@ func Trackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warni
 		warnings = append(warnings, cfg.AboutVRRP(f.router, describeFailure(f.tracker, f.result, servers), ""))
 	}
 	return append(warnings, proposeTrackers(cfg, servers)...), err
-}
-
-// NewTrackers previews a reload to cfg by trying the trackers that the running daemon, whose status is given, doesn't
-// have yet. It returns a line for each one that fails, and for each block whose VIPs this node might lose as a result.
-// If pair is set, every node gets those trackers, so it says what happens if they fail everywhere.
-func NewTrackers(ctx context.Context, cfg *config.Config, status api.Status, pair bool) []string {
-	known := make(map[string]bool)
-	master := make(map[string]bool)
-	for _, r := range status.Routers {
-		block := config.Block(r.Name)
-		if r.State == vrrpstate.Master {
-			master[block] = true
-		}
-		for _, t := range r.Trackers {
-			known[t.Target] = true
-		}
-	}
-	for _, a := range status.Anycast {
-		for _, t := range a.Trackers {
-			known[t.Target] = true
-		}
-	}
-
-	failed := tryTrackers(ctx, cfg, func(t config.Tracker) bool { return !known[t.Target()] })
-	if len(failed) == 0 {
-		return nil
-	}
-
-	servers, _ := readLocalServers() // only for better advice
-	var lines []string
-	moves := make(map[string]string) // by block
-	for _, f := range failed {
-		if f.effect.NotLeader && !master[f.router] {
-			continue
-		}
-		lines = append(lines, describeFailure(f.tracker, f.result, servers))
-		switch {
-		case pair && f.effect.NotLeader: // another node may well be the leader
-			moves[f.router] = "no node will be the leader and hold the VIP"
-		case pair && f.effect.Fails():
-			moves[f.router] = "no node will hold the VIP until the change is rolled back"
-		case pair && f.effect.MakesLastResort() && moves[f.router] == "":
-			moves[f.router] = "the master keeps the VIP, but haldir rolls the change back if that counts as an outage"
-		case f.effect.Fails():
-			moves[f.router] = "it will give up the VIP, and no node will hold it while all of them have this problem"
-		case f.effect.MakesLastResort() && moves[f.router] == "":
-			moves[f.router] = "the VIP will move to another node if one is ready and doesn't have this problem"
-		}
-	}
-	for _, block := range slices.Sorted(maps.Keys(moves)) {
-		if pair {
-			lines = append(lines, fmt.Sprintf("if a tracker of %s fails on the other nodes too, %s", block, moves[block]))
-		} else if master[block] {
-			lines = append(lines, fmt.Sprintf("this node is master of %s: %s", block, moves[block]))
-		}
-	}
-	return lines
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/timex"
+	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // tracking holds the state of the config's trackers, and the effective VRRP priorities that result from them and from
@@ -27,8 +28,10 @@ type tracking struct {
 	misdirected map[string]bool
 
 	loadedAt time.Time // when the running config was loaded
-	stale    bool      // the priorities have to be derived again, even if the desired state doesn't
-	due      time.Time // when the priorities next change even without an event; zero means never
+	// heldUntil is when the priorities of backups may rise again after a rollback; see holdBackups.
+	heldUntil time.Time
+	stale     bool      // the priorities have to be derived again, even if the desired state doesn't
+	due       time.Time // when the priorities next change even without an event; zero means never
 }
 
 func newTracking() tracking { return tracking{lacks: make(lackRecords), routes: make(defaultRoutes)} }
@@ -57,6 +60,10 @@ func (d *Director) derivePriorities(now time.Time) (faultsChanged bool) {
 	next = timex.Earlier(next, lacksDue)
 	t.priorities = desired.EffectivePriorities(index.Config, index.Routers, states, before)
 	lacking := t.applyLacks(index)
+	if now.Before(t.heldUntil) {
+		t.holdBackups(before, d.roles.byName)
+		next = timex.Earlier(next, t.heldUntil)
+	}
 
 	for i := range index.Own {
 		name := index.Own[i].Name
@@ -79,6 +86,21 @@ func (d *Director) derivePriorities(now time.Time) (faultsChanged bool) {
 	t.due = next
 	t.stale = false
 	return faultsChanged
+}
+
+// rollbackHold is how long the master has to roll back a pair change too, and to check its restored trackers.
+const rollbackHold = 5 * time.Second
+
+// holdBackups keeps the routers that are backups from doing better than before. The nodes of a pair roll back one after
+// the other, so a backup could otherwise take over from a master that's about to recover in the same way.
+func (t *tracking) holdBackups(before map[string]track.EffectivePriority, roles map[string]desired.Role) {
+	for name, p := range t.priorities {
+		last := before[name]
+		improves := p.Priority > last.Priority || (last.Faulty && !p.Faulty)
+		if roles[name].State == vrrp.Backup && last.Eligible && p.Eligible && improves {
+			t.priorities[name] = last
+		}
+	}
 }
 
 // applyLacks lowers this node to a last resort for each router that the host is missing a prerequisite for, or that

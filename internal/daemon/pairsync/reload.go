@@ -85,8 +85,9 @@ func (p *Syncer) Reload(ctx context.Context, request api.ReconfigureRequest) (ap
 	for i := range steps {
 		errorLines, _ := steps[i].run(ctx, api.ReconfigureRequest{DryRun: true, Change: change})
 		result.Errors = append(result.Errors, errorLines...)
+		result.Trackers = append(result.Trackers, steps[i].named(steps[i].Trackers)...)
 		if !request.Force {
-			result.Errors = append(result.Errors, steps[i].named(reload.QuorumErrors(steps[i].ReloadResult))...)
+			result.Errors = append(result.Errors, steps[i].named(reload.NeedsForce(steps[i].ReloadResult))...)
 		}
 	}
 

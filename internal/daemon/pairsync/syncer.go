@@ -113,7 +113,7 @@ func New(n Node, o Options, env nodeview.Env) *Syncer {
 	}
 	p.configs = newConfigs(o.Reloader, o.StateFolder, env, p.Wake)
 	p.Reloader.OnLocalChange(p.withdrawOffer)
-	p.Reloader.OnOutage(func(ctx context.Context) { p.undoOnPartners(ctx, alsoReached) })
+	p.Reloader.OnAutomaticRollback(func(ctx context.Context) { p.undoOnPartners(ctx, alsoReached) })
 	p.Shared = slices.Concat(o.Shared, []Shared{overrides{p}, p.configs})
 	p.exchanges = syncx.Rounds[[]api.Partnership]{Run: p.exchangeOnce, Start: env.Go}
 	p.last.Store(&outcome{})

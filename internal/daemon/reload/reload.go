@@ -70,12 +70,16 @@ func (r *Reloader) reconfigure(
 			return r.Refuse(ctx, request, err)
 		}
 		next.losses = append(next.losses, warnings...)
+		preview.Trackers, preview.FailingBlocks, err = r.tryTrackers(ctx, next)
+		if err != nil {
+			return r.Refuse(ctx, request, err)
+		}
 	}
 	preview.Losses = next.losses
 	preview.At = time.Now()
 	// In a reload of the pair, the node that sent the files decides, because only it knows about --force.
 	mayRefuse := !request.Force && request.Change == nil
-	if reasons := QuorumErrors(preview); mayRefuse && len(reasons) > 0 {
+	if reasons := NeedsForce(preview); mayRefuse && len(reasons) > 0 {
 		return r.Refuse(ctx, request, refusal(reasons))
 	}
 	if request.DryRun {
@@ -86,6 +90,7 @@ func (r *Reloader) reconfigure(
 	if err != nil {
 		return r.Refuse(ctx, request, err)
 	}
+	result.Trackers = preview.Trackers
 	if err := r.Remember(); err != nil {
 		result.Problem = err.Error()
 	}
@@ -105,6 +110,7 @@ type Candidate struct {
 	Preview
 	Others     map[string]desired.Others // which other nodes can be master and lack this config; see othersOf
 	IsRollback bool                      // Config is the previous config, so this is a rollback
+	UndoesPair bool                      // it's the rollback of a pair change, so the other nodes roll back too
 
 	changes     []string           // the differences from the running config, one line each
 	before      *config.Config     // the config that a rollback would restore; nil if nothing changes
@@ -163,8 +169,8 @@ func (r *Reloader) Prepare(ctx context.Context, request api.ReconfigureRequest) 
 
 	next.changes = load.Changes(running, next.Config)
 	next.IsRollback = request.Previous
-	undoesPairChange := s.WaitsOnPair() && request.Previous
-	textsMatter := isFromOtherNode(request, running) || undoesPairChange
+	next.UndoesPair = s.WaitsOnPair() && request.Previous
+	textsMatter := isFromOtherNode(request, running) || next.UndoesPair
 	textsDiffer := textsMatter && !slices.Equal(running.Texts, next.Config.Texts)
 	if len(next.changes) == 0 && textsDiffer {
 		next.changes = []string{"the files differ only in their names, comments or layout"}

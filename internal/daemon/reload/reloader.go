@@ -76,6 +76,8 @@ type Preview struct {
 	Taken []Taken
 	// Down is what isn't being served before the reload.
 	Down Down
+	// LinksUp says which of this host's interfaces work, by name.
+	LinksUp map[string]bool
 }
 
 // Options configures a Reloader. director.Options describes the fields.
@@ -159,9 +161,9 @@ func New(n Node, o Options, env nodeview.Env) *Reloader {
 // first reload.
 func (r *Reloader) OnLocalChange(f func() (losses []string)) { r.onLocalChange = f }
 
-// OnOutage sets a function that rolls back the other nodes, to call after this node has rolled back a pair change that
-// caused an outage. It must be set before the first call to Tick.
-func (r *Reloader) OnOutage(f func(context.Context)) { r.undoOnPartners = f }
+// OnAutomaticRollback sets a function that rolls back the other nodes, to call after this node has rolled back a pair
+// change that caused an outage or wasn't confirmed. It must be set before the first call to Tick.
+func (r *Reloader) OnAutomaticRollback(f func(context.Context)) { r.undoOnPartners = f }
 
 // State returns a copy of the Reloader's current state, including the running config.
 func (r *Reloader) State() State {

@@ -119,12 +119,17 @@ func (r *Reloader) Confirm(
 // undoUnconfirmed rolls back to the previous config if the last change wasn't confirmed in time. If that fails, it
 // schedules another attempt after retryRollback. The caller must hold r.turn.
 func (r *Reloader) undoUnconfirmed() {
-	if !timex.Reached(r.State().Until, time.Now()) {
+	s := r.State()
+	if !timex.Reached(s.Until, time.Now()) {
 		return // confirmed at the last moment
 	}
 	r.env.Log.Warn("the last change was not confirmed: returning to the previous configuration")
-	if !r.undo(r.env.As("haldir: not confirmed")) {
+	ctx := r.env.As("haldir: not confirmed")
+	switch undone := r.undo(ctx); {
+	case !undone:
 		r.change(func(s *State) { s.Until = time.Now().Add(retryRollback) })
+	case s.WaitsOnPair(): // their timers may have started much later
+		r.env.Go(func() { r.undoOnPartners(ctx) })
 	}
 }
 

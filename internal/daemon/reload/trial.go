@@ -105,12 +105,16 @@ func servicesAt(c *config.Config, matches func(ipvsctl.ServiceKey) bool) (names 
 	return slices.Compact(names)
 }
 
-// QuorumErrors returns the reasons to refuse a change because of preview.BelowQuorum, or nil if that's empty.
-func QuorumErrors(preview api.ReloadResult) []string {
-	if len(preview.BelowQuorum) == 0 {
-		return nil
+// NeedsForce returns the reasons to refuse a change that has this preview unless it's forced, or nil if there are none.
+func NeedsForce(preview api.ReloadResult) (reasons []string) {
+	remedy := phrase.Remedy("correct the config, or reload with --force")
+	if services := preview.BelowQuorum; len(services) > 0 {
+		first := fmt.Sprintf("this change would leave %s with too few working real servers", phrase.Few(services))
+		reasons = append([]string{first + remedy}, preview.Losses...)
 	}
-	first := fmt.Sprintf("this change would leave %s with too few working real servers%s",
-		phrase.Few(preview.BelowQuorum), phrase.Remedy("correct the config, or reload with --force"))
-	return append([]string{first}, preview.Losses...)
+	if blocks := preview.FailingBlocks; len(blocks) > 0 {
+		first := fmt.Sprintf("a new or changed tracker of %s fails on the node that holds the VIP", phrase.Few(blocks))
+		reasons = slices.Concat(reasons, []string{first + remedy}, preview.Trackers)
+	}
+	return reasons
 }
