@@ -9,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/nftrace"
 	"github.com/haldir-lb/haldir/internal/linux/rawip"
+	"github.com/haldir-lb/haldir/internal/util/versions"
 )
 
 // A virtual MAC address makes a bridge promiscuous. If the br_netfilter module also passes bridged packets to the
@@ -16,8 +17,11 @@ import (
 // MAC address. That makes multicast and all requests for the VIP invalid. It only starts when the node becomes master,
 // and test packets don't cross the bridge, so the usual tests can't show it.
 
-// vmacOnBridge is the kind of finding for that problem.
+// vmacOnBridge is the kind of finding for that problem if it isn't certain. Otherwise, it's UnusableVMAC.
 const vmacOnBridge = "firewall-bridge"
+
+// strippingSince is the oldest kernel whose stable releases strip those entries. A distribution's older kernel may too.
+const strippingSince = "5.15.0"
 
 // addBridgedVMACs repeats each test of a client's first packet or of a message between nodes with an invalid packet, if
 // real ones would be invalid on a master.
@@ -59,14 +63,22 @@ func (b *testBuilder) turnsInvalid(t test) bool {
 func (e *examination) reportBridgedVMAC(o outcome) {
 	parameter := strings.ReplaceAll(facts.BridgeFilterPath(o.packet.Source.Addr().Is6()), "/", ".")
 	mayBeOpen := o.secondTrace.Arrived() || o.secondTrace.BySource
-	if !mayBeOpen || !o.exemptionHelps() || !e.firstTime(vmacOnBridge, parameter+o.packet.In) {
+	if !mayBeOpen || !o.exemptionHelps() {
+		return
+	}
+	id, drops := vmacOnBridge, "may drop"
+	order, known := versions.Compare(e.Host.Kernel, strippingSince)
+	if known && order >= 0 && !o.packetTrace.BySource { // an earlier rule may accept certain addresses
+		id, drops = UnusableVMAC, "drops"
+	}
+	if !e.firstTime(id, parameter+o.packet.In) {
 		return
 	}
 	by, _ := o.packetTrace.Dropped()
 	title := fmt.Sprintf("with vmac on the bridge %s, br_netfilter marks requests for the VIP and messages from the "+
-		"other nodes as invalid, so the master's firewall may drop them", o.packet.In)
+		"other nodes as invalid, so the master's firewall %s them", o.packet.In, drops)
 	evidence := parameter + " = 1, and " + by.String() + " drops an invalid test packet"
 	remedy := "remove vmac. Or, if no containers or VMs need their bridged traffic filtered, run this on every node: " +
 		"sysctl -w " + parameter + "=0" + keptBySysctlFile
-	e.found(vmacOnBridge, title, evidence, remedy)
+	e.found(id, title, evidence, remedy)
 }

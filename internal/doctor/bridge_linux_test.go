@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/vishvananda/netlink"
@@ -32,6 +33,7 @@ func bridgedDirector(t *testing.T, mode string) *ward {
 	})
 	w.setRole("backup")
 	w.cfg.VRRP[0].VMAC = true
+	w.release = strippingSince
 
 	var missing error
 	w.ns.Do(t, func() { missing = netif.WriteSysctl(facts.BridgeFilterPath(false), "1") })
@@ -43,7 +45,7 @@ func bridgedDirector(t *testing.T, mode string) *ward {
 var dropsInvalid = dropInputExcept("ct state invalid drop\n" + letND + letVRRP + letPeers + letWeb)
 
 const bridgeTitle = "with vmac on the bridge eth0, br_netfilter marks requests for the VIP and messages from the " +
-	"other nodes as invalid, so the master's firewall may drop them"
+	"other nodes as invalid, so the master's firewall drops them"
 
 var bridgeFaults = []fault{
 	{
@@ -51,7 +53,7 @@ var bridgeFaults = []fault{
 		host:     bridgedDirector,
 		mode:     "dr",
 		make:     rules(dropsInvalid),
-		want:     []string{"firewall-bridge"},
+		want:     []string{UnusableVMAC},
 		title:    bridgeTitle,
 		evidence: "net.bridge.bridge-nf-call-iptables = 1",
 	},
@@ -60,7 +62,7 @@ var bridgeFaults = []fault{
 		host:  bridgedDirector,
 		mode:  "dr",
 		make:  rules(dropInputExcept(letND + letVRRP + letPeers + "ct state invalid drop\n" + letWeb)),
-		want:  []string{"firewall-bridge"},
+		want:  []string{UnusableVMAC},
 		title: bridgeTitle,
 	},
 	{
@@ -68,8 +70,19 @@ var bridgeFaults = []fault{
 		host:  bridgedDirector,
 		mode:  "dr",
 		make:  rules(dropInputExcept(letND + letVRRP + "ct state new " + letPeers + letWeb)),
-		want:  []string{"firewall-bridge"},
+		want:  []string{UnusableVMAC},
 		title: bridgeTitle,
+	},
+	{
+		name: "the kernel may be too old",
+		host: bridgedDirector,
+		mode: "dr",
+		make: func(w *ward) {
+			w.release = "5.10.0-30-amd64"
+			w.nft(dropsInvalid)
+		},
+		want:  []string{vmacOnBridge},
+		title: strings.Replace(bridgeTitle, "drops", "may drop", 1),
 	},
 	{
 		name: "only closed ports are dropped",

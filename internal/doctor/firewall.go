@@ -33,6 +33,7 @@ var firewallKinds = []Kind{
 		"the nodes cannot notice different configurations, different verdicts or lost announcements",
 	},
 	{vmacOnBridge, Warning, "on recent kernels, clients get no answer, or the master reports the other nodes as silent"},
+	{UnusableVMAC, Fault, "clients get no answer, or the master reports the other nodes as silent"},
 	{"firewall-sync", Fault, "the nodes do not synchronise their connections, which break at a failover"},
 	{
 		"firewall-takeover", Warning,
@@ -100,6 +101,7 @@ func (e *examination) firewall() {
 		e.assumeConntrack()
 	}
 	e.drops()
+	e.reportStrictFilters()
 	e.reportTakeoverStalls()
 }
 

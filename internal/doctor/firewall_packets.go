@@ -88,6 +88,7 @@ func (b *testBuilder) addAll() {
 	if b.onlyClientPorts {
 		b.addClientPorts()
 		b.list = slices.DeleteFunc(b.list, func(t test) bool { return !t.ofClient() })
+		b.addVMACTests()
 		return
 	}
 	for _, s := range b.served {

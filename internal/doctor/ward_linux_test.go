@@ -45,6 +45,8 @@ type ward struct {
 	// ipvs and table simulate the IPVS parameters and table.
 	ipvs  map[string]string
 	table ipvsctl.LiveTable
+	// release replaces the kernel's release, if it's set.
+	release string
 }
 
 func newWard(t *testing.T, node, mode string) *ward {
@@ -287,6 +289,9 @@ func (w *ward) examine() []Finding {
 	}
 	for path, value := range w.ipvs {
 		in.Host.Sysctls[ipvsFolder+path] = value
+	}
+	if w.release != "" {
+		in.Host.Kernel = w.release
 	}
 	if w.table != nil {
 		in.Host.Table = w.table

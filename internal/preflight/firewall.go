@@ -28,7 +28,7 @@ type Firewall struct {
 // Needs returns what haldir would have to set up for c's connections to get through the firewall, such as connection
 // tracking for IPVS.
 func (f Firewall) Needs(ctx context.Context, c *config.Config) desired.Firewall {
-	found := doctor.Inspect(f.test(ctx, c))
+	found := doctor.Inspect(f.test(ctx, c, nil))
 	return desired.Firewall{
 		Exempt:         found.Exempt,
 		ExemptTooBig:   found.ExemptTooBig,
@@ -40,18 +40,49 @@ func (f Firewall) Needs(ctx context.Context, c *config.Config) desired.Firewall 
 
 // Stopped returns an error for each existing listener that the firewall would start to block after a reload from
 // running to next. If the tests can't tell, it returns a warning instead. It only tests anything if the reload changes
-// a forwarding mode, or turns source NAT on or off.
+// a forwarding mode, or turns source NAT on or off. It also returns an error if the reload adds a vmac that can't work.
 func (f Firewall) Stopped(ctx context.Context, running, next *config.Config) (config.Diagnostics, []string) {
+	errs := newVMACFaults(running, next, func(c *config.Config) []doctor.Finding {
+		protocols, _ := doctor.ClientPortProtocols(c)
+		return doctor.VMACFaults(f.test(ctx, c, protocols))
+	})
+	if len(errs) > 0 {
+		return errs, nil
+	}
 	return stoppedListeners(running, next, func(c *config.Config) doctor.Forecast {
-		return doctor.ForecastListeners(f.test(ctx, c))
+		return doctor.ForecastListeners(f.test(ctx, c, nil))
 	})
 }
 
+// newVMACFaults returns an error for each fault that test finds in the config next, but not in running. It only calls
+// test if next has a virtual MAC address that running lacks.
+func newVMACFaults(running, next *config.Config, test func(*config.Config) []doctor.Finding) config.Diagnostics {
+	existing := make(map[string]bool)
+	for _, v := range running.Routers() {
+		link, _ := desired.VirtualLink(v)
+		existing[link.Name] = true
+	}
+	isNew := func(v config.VRRP) bool {
+		link, has := desired.VirtualLink(v)
+		return has && !existing[link.Name]
+	}
+	if !slices.ContainsFunc(next.Routers(), isNew) {
+		return nil
+	}
+	faults := test(next)
+	if len(faults) == 0 {
+		return nil
+	}
+	known := test(running)
+	return diagnose(next, slices.DeleteFunc(faults, func(f doctor.Finding) bool { return slices.Contains(known, f) }))
+}
+
 // test sends test packets for c's client ports through the firewall, if there is one, and returns the results for
-// package doctor to evaluate. They contain the value that net.ipv4.vs.conntrack would have without haldir.
-func (f Firewall) test(ctx context.Context, c *config.Config) doctor.Input {
+// package doctor to evaluate. They contain the value that net.ipv4.vs.conntrack would have without haldir. Tracked
+// servers are only tested if protocols lists theirs.
+func (f Firewall) test(ctx context.Context, c *config.Config, protocols []string) doctor.Input {
 	destinations := func() []facts.Way { return doctor.ClientPortDestinations(c) }
-	in := doctor.Input{Config: c, Host: facts.ReadClientPorts(ctx, nil, destinations)}
+	in := doctor.Input{Config: c, Host: facts.ReadClientPorts(ctx, protocols, destinations)}
 	if in.Host.Sysctls == nil { // they're only read if there are rules to test
 		return in
 	}

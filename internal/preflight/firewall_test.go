@@ -69,3 +69,23 @@ func matches(found config.Diagnostics, want string) bool {
 	}
 	return len(found) > 0 && strings.Contains(found.Error(), want)
 }
+
+func TestReloadMustNotAddAnUnusableVMAC(t *testing.T) {
+	plain := configtest.Pair("lvs1")
+	vmac := configtest.VirtualMAC("lvs1")
+	vmac.Files = []string{"haldir.toml"}
+	tests := 0
+	test := func(c *config.Config) []doctor.Finding {
+		tests++
+		if c != vmac {
+			return nil
+		}
+		return []doctor.Finding{{ID: doctor.UnusableVMAC}}
+	}
+	if errs := newVMACFaults(vmac, vmac, test); len(errs) > 0 || tests > 0 {
+		t.Errorf("an unrelated change: %v after %d tests, want neither", errs, tests)
+	}
+	if errs := newVMACFaults(plain, vmac, test); len(errs) != 1 {
+		t.Errorf("turning vmac on: %v, want one error", errs)
+	}
+}

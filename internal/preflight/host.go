@@ -21,8 +21,8 @@ import (
 )
 
 // Director runs the host checks of haldir check --director, which tell whether this host can be a node with the given
-// config. If the kernel lacks something, it only returns errors. Otherwise it listens to the network for a few seconds,
-// and returns warnings and a line for each test that passed.
+// config. If the kernel lacks something, it only returns errors. Otherwise it listens to the network for a few seconds
+// and tests the firewall. Unless that finds an error, it returns warnings and a line for each test that passed.
 func Director(ctx context.Context, cfg *config.Config) (errs, warnings config.Diagnostics, passed []string) {
 	errs, kernelWarnings := Kernel(ctx, cfg)
 	if len(errs) > 0 {
@@ -33,6 +33,9 @@ func Director(ctx context.Context, cfg *config.Config) (errs, warnings config.Di
 		return cmp.Or(manager.Problem(ctx, unit), manager.Survivors(ctx, unit, listed))
 	}
 	segment := Listen(ctx, cfg, false /* ownAdverts */)
+	if errs := segment.errors(); len(errs) > 0 {
+		return errs, nil, nil
+	}
 	unitWarnings := checkUnits(cfg, unitProblem)
 	if len(kernelWarnings) == 0 {
 		passed = kernelFeatures(cfg)

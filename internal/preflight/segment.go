@@ -104,6 +104,19 @@ func (s Segment) Findings() []doctor.Finding {
 	return all
 }
 
+// errors returns the findings with which the config can't work on this host.
+func (s Segment) errors() config.Diagnostics {
+	unusable := func(f doctor.Finding) bool { return f.ID == doctor.UnusableVMAC }
+	return diagnose(s.in.Config, slicesx.Filter(doctor.Examine(s.in), unusable))
+}
+
+// diagnose turns findings into diagnostics of a config.
+func diagnose(cfg *config.Config, findings []doctor.Finding) config.Diagnostics {
+	return slicesx.Map(findings, func(f doctor.Finding) config.Diagnostic {
+		return config.Diagnostic{File: cfg.Files[0], Message: f.Title + phrase.Remedy(f.Remedy)}
+	})
+}
+
 // warnings returns what haldir check --director reports about the network: a router_id or VIP that's already in use,
 // the problems from Findings, such as a firewall that blocks the other nodes or clients, and anything that couldn't be
 // read.
@@ -116,9 +129,7 @@ func (s Segment) warnings() config.Diagnostics {
 	if len(heard.Unknown) == 0 { // otherwise we may have missed a master's adverts
 		found = append(found, usedAddresses(cfg, s.surveys, heard.Adverts)...)
 	}
-	for _, f := range s.Findings() {
-		found = append(found, config.Diagnostic{File: cfg.Files[0], Message: f.Title + phrase.Remedy(f.Remedy)})
-	}
+	found = append(found, diagnose(cfg, s.Findings())...)
 	for _, u := range heard.Unknown {
 		text := fmt.Sprintf("cannot read %s, so the VIP or router_id may already be in use: %s", u.What, u.Reason)
 		found = append(found, config.Diagnostic{File: cfg.Files[0], Message: text})

@@ -27,7 +27,8 @@ var caveats = []caveat{
 	{fits: translatesBehindFirewall, objection: "the firewall may drop replies of", excuses: nothing},
 	{fits: has(vipOnBare), objection: "can't linger, because eth0 has no IPv4 address", excuses: youngConnections},
 	{fits: tunnelsFromVIP, objection: "tun real servers of web from the VIP", excuses: everything},
-	{fits: filtersBridgedVMAC, objection: "br_netfilter marks", excuses: everything},
+	{fits: filtersBridgedVMAC, objection: "br_netfilter marks", excuses: everything}, // on an old kernel
+	{fits: filtersBridgedVMAC, objection: "br_netfilter marks"},
 }
 
 func tunnelsFromVIP(l layout) bool { return hasAll(jobTUN, vipOnSlash32)(l) }

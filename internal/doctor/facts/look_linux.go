@@ -192,6 +192,7 @@ func (s *Segment) observeFirewall(ctx context.Context, packets []nftrace.Packet)
 		s.Generation = after + session.Removals()
 		rules, readErr := firewall.ReadRules(ctx)
 		s.Redirects = rules.Redirects()
+		s.StrictFilters = rules.StrictFilters()
 		for _, t := range traces {
 			s.PacketTraces = append(s.PacketTraces, rules.PacketTrace(t))
 		}

@@ -48,10 +48,7 @@ func Read(ctx context.Context, want Wants) *Host {
 		return err
 	})
 	h.try("the IPVS table", func() error { return h.readTable(ctx) })
-	h.try("the kernel's release", func() (err error) {
-		h.Kernel, err = netif.ReadSysctl("kernel/osrelease")
-		return err
-	})
+	h.readRelease()
 	h.try(theFirewall, func() (err error) {
 		h.Firewall, err = firewall.ReadTables()
 		return err
@@ -78,7 +75,7 @@ func Read(ctx context.Context, want Wants) *Host {
 //
 // It always lists the firewall's tables. If there's an nftables table or protocols isn't empty, it adds the interfaces,
 // the addresses and the listening sockets for those protocols. If there's an nftables table, it also reads the
-// conntrack parameters and the routes that destinations returns.
+// conntrack parameters, the kernel's release and the routes that destinations returns.
 func ReadClientPorts(ctx context.Context, protocols []string, destinations func() []Way) *Host {
 	h := &Host{}
 	h.try(theFirewall, func() (err error) {
@@ -100,9 +97,17 @@ func ReadClientPorts(ctx context.Context, protocols []string, destinations func(
 	}
 	if hasFirewall {
 		h.try("kernel parameters", func() error { return h.readValues(conntrackPaths) })
+		h.readRelease()
 		h.readRoutes(ctx, destinations())
 	}
 	return h
+}
+
+func (h *Host) readRelease() {
+	h.try("the kernel's release", func() (err error) {
+		h.Kernel, err = netif.ReadSysctl("kernel/osrelease")
+		return err
+	})
 }
 
 // try calls read, and records a failure in h.Unknown under the name what.
@@ -225,11 +230,13 @@ var sysctlPaths = []string{
 	"net/ipv4/vs/sloppy_tcp", "net/ipv4/vs/sloppy_sctp", "net/ipv4/vs/schedule_icmp",
 	"net/ipv4/vs/sync_version", "net/ipv4/vs/sync_threshold", "net/ipv4/vs/sync_refresh_period",
 	"net/ipv4/vs/sync_retries", "net/ipv4/vs/sync_qlen_max", "net/ipv4/vs/sync_persist_mode", "net/ipv4/vs/backup_only",
-	conntrack.CountPath, conntrack.LimitPath, BridgeFilterPath(false), BridgeFilterPath(true),
+	conntrack.CountPath, conntrack.LimitPath,
 }
 
-// conntrackPaths lists the kernel parameters that decide which conntrack state the packets of IPVS connections get.
-var conntrackPaths = []string{netif.IPVSConntrack, "net/netfilter/nf_conntrack_tcp_loose"}
+// conntrackPaths lists the kernel parameters that decide which conntrack state the packets of clients get.
+var conntrackPaths = []string{
+	netif.IPVSConntrack, "net/netfilter/nf_conntrack_tcp_loose", BridgeFilterPath(false), BridgeFilterPath(true),
+}
 
 func (h *Host) readSysctls() error {
 	paths := slices.Concat(sysctlPaths, conntrackPaths)

@@ -41,8 +41,10 @@ type Segment struct {
 	PacketTraces []firewall.PacketTrace
 	// Redirects is what Host.Redirects would have been during the test.
 	Redirects []firewall.Redirect
-	Untraced  string // why some or all PacketTraces are missing; empty if the test ran fully
-	Unknown   []Unknown
+	// StrictFilters are the strict reverse path filters that the firewall had during the test.
+	StrictFilters []firewall.StrictFilter
+	Untraced      string // why some or all PacketTraces are missing; empty if the test ran fully
+	Unknown       []Unknown
 }
 
 // Question is an address to probe for with ARP or neighbor discovery, and the interface to send the probe on.
