@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/fstest"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -37,7 +39,7 @@ func lockedSize(t *testing.T, path string) string {
 
 func TestFileIsLockedOnlyWithEnoughMemory(t *testing.T) {
 	program := newProgram(t)
-	err := lock(program, host("", files{"proc/meminfo": "MemTotal: 131071 kB"}))
+	err := lock(program, host("", files{"proc/meminfo": "MemTotal: 131071 kB"}), nil)
 	if err == nil || !strings.Contains(err.Error(), "has 127 MiB") {
 		t.Errorf("got %v, want too little memory", err)
 	}
@@ -45,10 +47,25 @@ func TestFileIsLockedOnlyWithEnoughMemory(t *testing.T) {
 		t.Errorf("%s are locked, want no mapping", got)
 	}
 
-	testenv.Must(t, lock(program, host("", files{"proc/meminfo": "MemTotal: 131072 kB"})))
+	testenv.Must(t, lock(program, host("", files{"proc/meminfo": "MemTotal: 131072 kB"}), nil))
 	if got := lockedSize(t, program); got != "64 kB" {
 		t.Errorf("locked: %q, want the whole file", got)
 	}
+}
+
+func TestLockIsRenewed(t *testing.T) {
+	program := newProgram(t)
+	ticks := make(chan time.Time)
+	defer close(ticks)
+	testenv.Must(t, lock(program, fstest.MapFS{}, ticks))
+
+	// A test can't make the kernel split folios, but truncating the file unmaps its pages in the same way.
+	testenv.Must(t, os.WriteFile(program, make([]byte, 64<<10), 0o600))
+	if got := lockedSize(t, program); got != "0 kB" {
+		t.Fatalf("locked after the pages were unmapped: %q, want nothing", got)
+	}
+	ticks <- time.Now()
+	testenv.Await(t, "the whole file to be locked again", func() bool { return lockedSize(t, program) == "64 kB" })
 }
 
 func TestRefusalNamesTheRightAndLeavesNothing(t *testing.T) {
@@ -61,7 +78,7 @@ func TestRefusalNamesTheRightAndLeavesNothing(t *testing.T) {
 		var err error
 		osthread.Do(func() {
 			dropErr := capability.Write(capability.Thread{})
-			err = errors.Join(dropErr, Lock(program))
+			err = errors.Join(dropErr, Lock(program, nil))
 		})
 		if err == nil || !strings.Contains(err.Error(), "CAP_IPC_LOCK, or a memlock limit of 1 MiB") {
 			t.Errorf("limit %d: got %v, want the missing right", limit, err)
