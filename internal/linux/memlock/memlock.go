@@ -15,16 +15,15 @@ import (
 // minMemory is the least memory in which a program is locked. In much less, the heaps need the room of unused code.
 const minMemory = 128 << 20
 
-// RenewInterval is how often to renew the lock. When the kernel compacts memory, it splits large folios in the page
+// renewInterval is how often to renew the lock. When the kernel compacts memory, it splits large folios in the page
 // cache, which unmaps them even from a locked mapping. They can be evicted until they're locked again.
-const RenewInterval = 10 * time.Second
+const renewInterval = 10 * time.Second
 
 // Lock reads a file, and keeps it in memory until this process ends or executes another program. That serves all
-// processes that run the file, because they share its pages. After an error, nothing is locked. Otherwise, the lock is
-// renewed at each tick; see RenewInterval.
-func Lock(path string, ticks <-chan time.Time) error { return lock(path, os.DirFS("/"), ticks) }
+// processes that run the file, because they share its pages. After an error, nothing is locked.
+func Lock(path string) error { return lock(path, os.DirFS("/"), time.Tick(renewInterval)) }
 
-// lock is Lock on a host whose /proc and /sys are in root.
+// lock is Lock on a host whose /proc and /sys are in root. It renews the lock at each tick.
 func lock(path string, root fs.FS, ticks <-chan time.Time) error {
 	if limit := memoryLimit(root); limit < minMemory {
 		return fmt.Errorf("the machine or the cgroup has %d MiB, which is less than %d MiB", limit>>20, minMemory>>20)

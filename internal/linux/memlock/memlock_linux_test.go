@@ -78,7 +78,7 @@ func TestRefusalNamesTheRightAndLeavesNothing(t *testing.T) {
 		var err error
 		osthread.Do(func() {
 			dropErr := capability.Write(capability.Thread{})
-			err = errors.Join(dropErr, Lock(program, nil))
+			err = errors.Join(dropErr, Lock(program))
 		})
 		if err == nil || !strings.Contains(err.Error(), "CAP_IPC_LOCK, or a memlock limit of 1 MiB") {
 			t.Errorf("limit %d: got %v, want the missing right", limit, err)

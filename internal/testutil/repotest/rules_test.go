@@ -103,6 +103,7 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 		"internal/drill/death.go":                true,
 		"internal/drill/measure.go":              true,
 		"internal/daemon/cleanup.go":             true,
+		"internal/linux/memlock/memlock.go":      true,
 		"internal/daemon/clientwatch/queues.go":  true,
 		"internal/daemon/clientwatch/usage.go":   true,
 		"internal/daemon/clientwatch/watcher.go": true,
