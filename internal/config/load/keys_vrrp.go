@@ -302,7 +302,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 			"connections go to the new master, so that planned work doesn't cut off clients (see " +
 			"docs/connections.md). The nodes must be on the same Ethernet segment, and you can't combine it with " +
 			"`units`, `move` or a `leader` tracker. " +
-			"Default: `\"30s\"` for a plain proxy or LVS pair (see docs/reference/linger.md), otherwise `\"0s\"`, " +
+			"Default: `\"30s\"` for a plain LVS pair (see docs/reference/linger.md), otherwise `\"0s\"`, " +
 			"which turns it off.",
 	},
 	key{

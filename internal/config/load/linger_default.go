@@ -14,7 +14,7 @@ const (
 	maxDefaultLingers = 100
 )
 
-// deriveLingers turns linger on for the plain layouts that don't mention it. It only changes the resulting config and
+// deriveLingers turns linger on for the plain LVS pairs that don't mention it. It only changes the resulting config and
 // not the blocks that the rules see, so a derived linger never causes a warning.
 func (l *loader) deriveLingers() {
 	c := &l.config
@@ -32,42 +32,18 @@ func (l *loader) deriveLingers() {
 	}
 	for i, b := range l.vrrp {
 		v := &c.VRRP[i]
-		servesTCP := balancesTCP[v.Name] || slices.ContainsFunc(v.Track, checksTCPServer)
-		if servesTCP && !b.has("linger") && isPlain(c, v) {
+		if balancesTCP[v.Name] && !b.has("linger") && isPlain(c, v) {
 			v.Linger = defaultLinger
 			v.LingerDerived = true
 		}
 	}
 }
 
-// isPlain reports whether nothing in a block suggests a routed network, a gateway or a server with a single writer.
+// isPlain reports whether a block's VIPs are only for its services, and on a single Ethernet segment. A linger also
+// covers the node's own servers, and only the operator knows whether two of those can serve at the same time.
 func isPlain(c *config.Config, v *config.VRRP) bool {
 	routed := len(v.Peers) > 0 || len(v.Routes) > 0 || len(v.Rules) > 0
 	mayBeGateway := len(v.Interfaces()) > 1 || c.GroupOf(v.Name) != nil
-	mayHaveOneWriter := slices.ContainsFunc(v.Track, checksDatabase) || runsScriptAsBackup(v)
-	return !routed && !mayBeGateway && !mayHaveOneWriter && c.LingerObstacle(*v) == ""
-}
-
-// runsScriptAsBackup reports whether a block runs a script when this node gives up the VIPs. Such a script may demote
-// the local server or unmount its storage, and lingering clients would keep getting errors instead of reconnecting.
-func runsScriptAsBackup(v *config.VRRP) bool {
-	if v.Notify == nil {
-		return false
-	}
-	hasScript := func(state string) bool { return v.Notify.On[state].Command != nil }
-	return slices.ContainsFunc([]string{"backup", "fault", "stop", "any"}, hasScript)
-}
-
-func checksTCPServer(t config.Tracker) bool {
-	return t.Kind == config.TrackCheck && t.OfServer() && t.Check != nil && !t.Check.UsesUDP()
-}
-
-// checksDatabase reports whether a tracker checks a database on this node. During a linger, the databases on both nodes
-// would take writes.
-func checksDatabase(t config.Tracker) bool {
-	if !checksTCPServer(t) {
-		return false
-	}
-	speaksToOne := slices.Contains([]string{"mysql", "postgresql", "redis"}, t.Check.Type)
-	return speaksToOne || slices.Contains(config.DatabasePorts(), t.Check.Port)
+	hasOwnServer := slices.ContainsFunc(v.Track, config.Tracker.OfServer)
+	return !routed && !mayBeGateway && !hasOwnServer && c.LingerObstacle(*v) == ""
 }

@@ -17,25 +17,20 @@ func TestLingerIsDerivedOnlyForPlainLayouts(t *testing.T) {
 		ports = append(ports, fmt.Sprintf("'192.0.2.100:%d'", 1000+port))
 	}
 	tests := map[string]bool{
-		proxyTracker:                   true,
 		tcpService:                     true,
 		"":                             false,
-		proxyTracker + "linger = '0s'": false,
+		"linger = '0s'\n" + tcpService: false,
 
-		"track = [{ check = { type = 'dns', port = 53 } }]":    false,
-		"track = [{ process = 'haproxy' }]":                    false,
-		"track = [{ check = { port = 3306 } }]":                false,
-		"track = [{ check = { port = 8008 }, leader = true }]": false,
+		proxyTracker:              false,
+		proxyTracker + tcpService: false,
+		"track = [{ process = 'mosquitto' }]\n" + tcpService: false,
+		"track = [{ gateway = '192.0.2.1' }]\n" + tcpService: true,
+		"notify.backup = ['/bin/true']\n" + tcpService:       true,
 
-		proxyTracker + "units = ['a.service']":                                 false,
-		proxyTracker + "peers = ['192.0.2.1', '192.0.2.2']":                    false,
-		proxyTracker + "rules = ['from 192.0.2.100 lookup 100 priority 1000']": false,
-		proxyTracker + "also = ['10.0.0.1/24 dev eth1']":                       false,
-
-		proxyTracker + "notify.backup = ['/bin/true']":              false,
-		proxyTracker + "notify.any = ['/bin/true']":                 false,
-		proxyTracker + "notify.master = ['/bin/true']":              true,
-		proxyTracker + "notify.any = { url = 'http://192.0.2.9/' }": true,
+		"units = ['a.service']\n" + tcpService:                                 false,
+		"peers = ['192.0.2.1', '192.0.2.2']\n" + tcpService:                    false,
+		"rules = ['from 192.0.2.100 lookup 100 priority 1000']\n" + tcpService: false,
+		"also = ['10.0.0.1/24 dev eth1']\n" + tcpService:                       false,
 
 		tcpService + "protocol = 'udp'": false,
 		tcpService + "stateless = true": false,
@@ -52,15 +47,15 @@ func TestLingerIsDerivedOnlyForPlainLayouts(t *testing.T) {
 
 // Every release leaves a derived linger out of the digest, which confirmed.json stores.
 func TestDerivedLingerIsAChangeButNotInTheDigest(t *testing.T) {
-	derived := loadText(t, lingerBlock+proxyTracker, testHost())
-	off := loadText(t, lingerBlock+proxyTracker+"linger = '0s'", testHost())
+	derived := loadText(t, lingerBlock+tcpService, testHost())
+	off := loadText(t, lingerBlock+"linger = '0s'\n"+tcpService, testHost())
 	if derived.Digest() != off.Digest() {
 		t.Error("the digest covers the derived linger")
 	}
 	if changes := Changes(derived, off); len(changes) != 1 || !strings.Contains(changes[0], "linger") {
 		t.Errorf("turning it off makes the changes %q", changes)
 	}
-	written := loadText(t, lingerBlock+proxyTracker+"linger = '30s'", testHost())
+	written := loadText(t, lingerBlock+"linger = '30s'\n"+tcpService, testHost())
 	if len(Changes(derived, written)) == 0 {
 		t.Error("writing the default down changes the digest, but isn't a change")
 	}
