@@ -43,7 +43,7 @@ func (s *scheduler) hurry(now time.Time, e *entry, watch Watch) {
 	if w.repaidAt.Before(now) {
 		w.repaidAt = now
 	}
-	if e.state == idle && w.repaidAt.Sub(now) < earlyBurst*e.target.Every {
+	if e.state == idle && !e.target.Polled && w.repaidAt.Sub(now) < earlyBurst*e.target.Every {
 		w.repaidAt = w.repaidAt.Add(e.target.Every)
 		s.timers.Set(e, now)
 	}

@@ -49,6 +49,23 @@ func startWatched(t *testing.T) *watched {
 	return w
 }
 
+func TestPolledTargetIgnoresEvents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startWatched(t)
+		defer w.stop()
+		polled := target("a")
+		polled.Polled = true
+		w.Set([]Target{polled}, nil)
+		synctest.Wait()
+		before := w.checks.Load()
+		w.event.happens <- nil
+		synctest.Wait()
+		if w.checks.Load() != before {
+			t.Error("the event brought a check forward")
+		}
+	})
+}
+
 func TestEventBringsOneCheckForwardAndKeepsFall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := startWatched(t)

@@ -39,6 +39,8 @@ type Tracker struct {
 	Weight int
 	// Leader is true if the tracker is meant to be up on one node only. It then has a Check, and no weight.
 	Leader bool
+	// Polled is true if a process tracker has the setting every, and so only looks for its process at that interval.
+	Polled bool
 	// UpDelay and DownDelay debounce an interface, 0..255s.
 	UpDelay, DownDelay time.Duration
 	// Check is nil for interfaces and services. Its Type is defined in package healthcheck or in package track.

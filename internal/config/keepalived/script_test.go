@@ -56,10 +56,10 @@ vrrp_instance VI_1 {
 // A script becomes a tracker of a process only if both always agree.
 func TestScripts(t *testing.T) {
 	tests := []struct{ command, want string }{
-		{"killall -0 haproxy", `{ process = "haproxy" }`},
-		{"/usr/bin/killall -0 haproxy", `{ process = "haproxy" }`},
-		{"pidof nginx", `{ process = "nginx" }`},
-		{"/usr/bin/pgrep -x named", `{ process = "named" }`},
+		{"killall -0 haproxy", `{ process = "haproxy", every = "1s" }`},
+		{"/usr/bin/killall -0 haproxy", `{ process = "haproxy", every = "1s" }`},
+		{"pidof nginx", `{ process = "nginx", every = "1s" }`},
+		{"/usr/bin/pgrep -x named", `{ process = "named", every = "1s" }`},
 		{"pgrep mysql", `{ name = "ask", script = ["/usr/bin/pgrep", "mysql"], `},
 		{"pgrep -x mysql.*", `{ name = "ask", script = ["/usr/bin/pgrep", "-x", "mysql.*"], `},
 		{"pgrep -x a-name-that-the-kernel-cuts", `{ name = "ask", script = ["/usr/bin/pgrep", "-x", "a-name-that-the-kernel-cuts"], `},

@@ -91,6 +91,7 @@ func (c *changes) parts(label, key string, old, next any) {
 	case []config.Tracker:
 		compare := func(label string, a, b *config.Tracker) {
 			c.table(label+":", a.Kind, canonicalTracker(*a), canonicalTracker(*b))
+			c.value(label+": only checked at its interval", "", a.Polled, b.Polled) // the digest doesn't cover this
 		}
 		labels := labeler[config.Tracker]{label + ": tracker %s", (*config.Tracker).Name}
 		c.pairByName(labels, old, next.([]config.Tracker), compare)

@@ -127,7 +127,8 @@ func trackerKeys() []key {
 			kind:   custom("a process name, without a path"),
 			sample: `"haproxy"`,
 			help: "Tracks a process on this node by name, and is up while that process is running. " +
-				"Haldir notices an exit immediately, or before Linux 5.3, at the next check.",
+				"Haldir notices an exit immediately, unless you set `every` or run a kernel before Linux 5.3. " +
+				"It then only looks at that interval, so a quick restart usually goes unnoticed.",
 		},
 		{
 			name:   "arguments",

@@ -246,6 +246,7 @@ func (l *loader) decodeTrackProcess(t *table, b *trackBlock) {
 		Arguments: arguments.value,
 		AtLeast:   int(atLeast.or(1)),
 	})
+	b.Polled = t.isSet("every")
 	b.Check = decodeTrackCheck(t, track.TypeProcess, options, checkTimes{every: time.Second, rise: 1, fall: 1})
 }
 

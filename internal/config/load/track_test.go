@@ -71,6 +71,7 @@ func TestTrackValues(t *testing.T) {
 		},
 		{
 			Kind:    "process",
+			Polled:  true,
 			Subject: "named -u bind",
 			Check: &config.Check{
 				Type:    "process",
