@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/secret"
@@ -32,4 +33,15 @@ func NotifyStates() []string {
 // ServiceNotifyStates returns the keys of Notify.On for a service.
 func ServiceNotifyStates() []string {
 	return []string{"quorum_lost", "quorum_regained", "real_down", "real_up"}
+}
+
+// RunsRoleScript reports whether a virtual router or its sync group runs a script when this node's role changes.
+func (c *Config) RunsRoleScript(v VRRP) bool {
+	group := c.GroupOf(v.Name)
+	return v.Notify.hasRoleScript() || (group != nil && group.Notify.hasRoleScript())
+}
+
+func (n *Notify) hasRoleScript() bool {
+	hasScript := func(state string) bool { return n.On[state].Command != nil }
+	return n != nil && slices.ContainsFunc([]string{"master", "backup", "fault", "any"}, hasScript)
 }

@@ -71,6 +71,7 @@ func TestHooksRunInOrder(t *testing.T) {
 			t.Fatal("not master")
 		}
 		n.wantPrograms("as a master", "/master", "/any INSTANCE edge MASTER 150")
+		settle(2 * time.Second) // until the hooks can't have caused the failure
 		n.sendVerdict(scripted.Target(), healthcheck.Down)
 		settle(10 * time.Millisecond)
 		n.wantPrograms("at once when the tracker fails", "/fault", "/any INSTANCE edge FAULT 150")
@@ -278,7 +279,7 @@ func TestGroupIsReportedOnce(t *testing.T) {
 		if _, err := one.director.backend.Reload(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		settle(10 * time.Millisecond)
+		settle(2 * time.Second)
 		one.wantPrograms("as masters", "/master", "/any GROUP both MASTER 0")
 		one.sendVerdict(scripted.Target(), healthcheck.Down)
 		settle(2 * time.Second)

@@ -133,7 +133,8 @@ func TestSkewTimeStaysWhereItHasAPurpose(t *testing.T) {
 				n.peers = wireEnd{newWire(), configtest.VIP.Prefix.Addr()}
 			}
 		}, kill},
-		"a file tracker": {nil, func(p proxyPair) { p.nodes["lvs1"].sendVerdict(drainFile.Target(), healthcheck.Down) }},
+		"a script that takes a disk": {withMasterScript(0), kill},
+		"a file tracker":             {nil, func(p proxyPair) { p.nodes["lvs1"].sendVerdict(drainFile.Target(), healthcheck.Down) }},
 		"maintenance": {nil, func(p proxyPair) {
 			go func() {
 				_, _ = p.nodes["lvs1"].director.backend.Maintenance(p.Context(), api.MaintenanceRequest{On: true})

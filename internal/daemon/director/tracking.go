@@ -3,6 +3,7 @@ package director
 import (
 	"time"
 
+	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
@@ -26,6 +27,8 @@ type tracking struct {
 	// misdirected contains the target IDs of the trackers whose server only listens on a VIP, and so not where the
 	// tracker checks. The map is replaced, never modified.
 	misdirected map[string]bool
+	// restarts holds the failures that don't count yet because a notify script may have caused them, by target ID.
+	restarts map[string]track.Restart
 
 	loadedAt time.Time // when the running config was loaded
 	// heldUntil is when the priorities of backups may rise again after a rollback; see holdBackups.
@@ -34,7 +37,9 @@ type tracking struct {
 	due       time.Time // when the priorities next change even without an event; zero means never
 }
 
-func newTracking() tracking { return tracking{lacks: make(lackRecords), routes: make(defaultRoutes)} }
+func newTracking() tracking {
+	return tracking{lacks: make(lackRecords), routes: make(defaultRoutes), restarts: make(map[string]track.Restart)}
+}
 
 // firstCheckTimeout is how long after the config is loaded a router waits for a weighted tracker's first result.
 const firstCheckTimeout = 10 * time.Second
@@ -46,6 +51,7 @@ func (d *Director) derivePriorities(now time.Time) (faultsChanged bool) {
 	index := d.index
 	d.watchTrackers(now)
 	states, next := d.trackerStates(now)
+	next = timex.Earlier(next, d.expireRestarts(now))
 	proven, added := states.Prove(index.Config, index.Routers)
 	provenChanged := added || len(proven) != len(states.Proven)
 	if provenChanged {
@@ -135,10 +141,40 @@ func (d *Director) trackerStates(now time.Time) (states desired.TrackerStates, n
 		Late:    now.Sub(t.loadedAt) >= firstCheckTimeout,
 	}
 	states.Misdirected = t.misdirected
+	states.Restarts = t.restarts
 	states.NoResult = d.elections.Trackers.NoResult
 	states.Slow = d.elections.Trackers.Slow
 	states.Links, next = t.readLinks(now, d.index.Config, &d.links)
 	return states, next
+}
+
+// expireRestarts forgets the restarts that are over or count as failures by now, and returns when the next one will.
+func (d *Director) expireRestarts(now time.Time) (next time.Time) {
+	for target, restart := range d.tracking.restarts {
+		countsFrom := restart.CountsFrom(d.hooks.notifier.RoleScriptsRanUntil(now))
+		if now.Before(countsFrom) && d.health.verdicts[target].Status == healthcheck.Down {
+			next = timex.Earlier(next, countsFrom)
+		} else {
+			delete(d.tracking.restarts, target)
+		}
+	}
+	return next
+}
+
+// suspectRestart remembers that a verdict takes down a tracker of something that a notify script can restart. Call it
+// before the verdict is recorded.
+func (d *Director) suspectRestart(v healthcheck.Verdict) {
+	tracker, tracked := d.index.Checks[v.ID]
+	goesDown := v.Status == healthcheck.Down && d.health.verdicts[v.ID].Status == healthcheck.Up
+	mayWatchServer := tracker.OfServer() || tracker.Kind == config.TrackScript
+	if tracked && goesDown && mayWatchServer && !tracker.Leader {
+		c := tracker.Check
+		failing := time.Duration(c.Fall-1)*max(c.Every, v.Duration) + v.Duration
+		d.tracking.restarts[v.ID] = track.Restart{
+			Began:    time.Now().Add(-failing),
+			Recovery: time.Duration(c.Rise) * c.Every,
+		}
+	}
 }
 
 // readLinks returns the state of each interface tracker after its up and down delays are applied, and when the next

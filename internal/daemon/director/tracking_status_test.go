@@ -23,6 +23,7 @@ func TestStatusShowsTrackersAndWhatTheyDo(t *testing.T) {
 		if _, err := one.director.backend.Reload(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+		settle(2 * time.Second) // until the new hooks can't have caused the failure
 		begin := time.Now()
 		one.sendVerdict(scripted.Target(), healthcheck.Down)
 		settle(500 * time.Millisecond)

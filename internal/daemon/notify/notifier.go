@@ -68,6 +68,9 @@ type Notifier struct {
 	changes uint64 // how many times delivered has changed; guarded by mu
 	// running counts, for each subject, the running programs that have no timeout. Guarded by mu.
 	running map[Subject]int
+	// roleScripts holds, for the latest program that each subject ran as master or backup, when it ended, or when
+	// RoleScriptsRanUntil stops counting it if it's still running. Guarded by mu.
+	roleScripts map[Subject]*time.Time
 
 	saving sync.Mutex // held while delivered is being written to disk
 	saved  uint64     // the value of changes at the last save; guarded by saving
@@ -105,6 +108,7 @@ func New(o Options) *Notifier {
 		Options:      o,
 		mustRun:      make(map[Subject][]Hook),
 		running:      make(map[Subject]int),
+		roleScripts:  make(map[Subject]*time.Time),
 		serviceHooks: semaphore.NewWeighted(maxServiceHooks),
 		queues:       make(map[Subject]*queue),
 		delivered:    make(map[string]State),
