@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -30,7 +31,9 @@ var invalidRequest = healthcheck.HTTP{
 }
 
 const (
-	invalidRequestOptions = `method = "PRI", host = ".", expect = { status = ["100-599"] }`
+	anyStatus             = `expect = { status = ["100-599"] }`
+	invalidRequestOptions = `method = "PRI", host = ".", ` + anyStatus
+	anyCertificateOptions = `skip_verify = true, expiry_warning = "0s", `
 	everySecond           = `every = "1s"`
 )
 
@@ -44,7 +47,7 @@ var (
 	overHTTP  = &question{"HTTP", "http", invalidRequest, invalidRequestOptions, everySecond}
 	overHTTPS = &question{
 		"HTTPS", "https", healthcheck.HTTPS{HTTP: invalidRequest, TLS: anyCertificate},
-		`skip_verify = true, expiry_warning = "0s", ` + invalidRequestOptions, everySecond,
+		anyCertificateOptions + invalidRequestOptions, everySecond,
 	}
 	// A mail server logs every connection, and its clients are patient.
 	overSMTP = &question{"SMTP", "smtp", healthcheck.SMTP{}, "", `every = "5s", timeout = "5s"`}
@@ -129,23 +132,32 @@ func (p *Plan) chooseQuestions(h Host) {
 	}
 }
 
+// validRequest asks a real server for its home page. We only choose it if the server doesn't call it a bad request, as
+// one that expects TLS or a site's name does, because tools like fail2ban would then ban the director.
+var validRequest = healthcheck.HTTP{Method: "HEAD", Path: "/", Expect: healthcheck.HTTPExpect{
+	Status: []healthcheck.StatusRange{{Low: 100, High: 399}, {Low: 401, High: 599}},
+}}
+
 // chooseRealQuestion picks an HTTP question for the real servers, if one of them answers it.
 func (p *Plan) chooseRealQuestion(h Host) {
-	if p.HTTP != "" {
+	const options = `method = "HEAD", ` + anyStatus
+	port := p.plainPortsFirst()[0]
+	questions := []*question{
+		{"HTTP", "http", validRequest, options, ""},
+		{"HTTPS", "https", healthcheck.HTTPS{HTTP: validRequest, TLS: anyCertificate}, anyCertificateOptions + options, ""},
+	}
+	if port == httpsPort {
+		slices.Reverse(questions)
+	}
+	if p.HTTP != "" || !slices.Contains(questionsFor(port), overHTTP) {
 		return
 	}
-	port := p.plainPortsFirst()[0]
-	for _, q := range questionsFor(port) {
-		isHTTP := q == overHTTP || q == overHTTPS
-		answers := func(server netip.AddrPort) bool {
-			if server.Port() == 0 {
-				server = netip.AddrPortFrom(server.Addr(), port)
+	for _, q := range questions {
+		for _, server := range p.Real[:min(len(p.Real), maxAsked)] {
+			if h.ask(q, netip.AddrPortFrom(server.Addr(), cmp.Or(server.Port(), port))) != noReply {
+				p.questions = map[uint16]*question{port: q}
+				return
 			}
-			return h.ask(q, server) != noReply
-		}
-		if isHTTP && slices.ContainsFunc(p.Real[:min(len(p.Real), maxAsked)], answers) {
-			p.questions = map[uint16]*question{port: q}
-			return
 		}
 	}
 }
