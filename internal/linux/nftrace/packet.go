@@ -26,7 +26,7 @@ var partFlags = map[Part]byte{First: flagSYN, Answer: flagSYN | flagACK, Later: 
 // encode returns the packet's Ethernet type and its bytes. The number identifies the packet in a trace; see numberOf.
 // The sequence lets our rules recognize it: all IP packets except ICMP contain it 8 octets after the IP header, and
 // TCP segments also contain it 4 octets after the IP header.
-func (p Packet) encode(number int, sequence uint32, ttl uint8) (etherType uint16, b []byte) {
+func (p Packet) encode(number int, sequence uint32) (etherType uint16, b []byte) {
 	id := uint16(number + 1) // the kernel would replace an IP identification of zero
 	if p.Protocol == 0 {     // ARP
 		// The number is in the MAC address of the sender. No neighbor learns that MAC address, because the request
@@ -46,7 +46,7 @@ func (p Packet) encode(number int, sequence uint32, ttl uint8) (etherType uint16
 		Source:      p.Source.Addr(),
 		Destination: p.Destination.Addr(),
 		Protocol:    p.Protocol,
-		TTL:         ttl,
+		TTL:         maxHops,
 		ID:          id,
 	}
 	if p.Part == TooBig {
@@ -63,7 +63,7 @@ func (p Packet) encode(number int, sequence uint32, ttl uint8) (etherType uint16
 // asTooBig turns an IP header into an ICMP error that quotes a reply to p.
 func (p Packet) asTooBig(packet rawip.Packet, sequence uint32) rawip.Packet {
 	reply := Packet{Source: p.Destination, Destination: p.Source, Protocol: p.Protocol, Part: Later}
-	_, quoted := reply.encode(0, sequence, maxHops)
+	_, quoted := reply.encode(0, sequence)
 	noChecksum := []byte{0, 0}
 	mtu := []byte{0, 0, 0xff, 0xff} // it would narrow no path
 	protocol, typeAndCode := rawip.TooBig(packet.Destination)

@@ -30,38 +30,26 @@ func TestRelayLeavesTestPacketsAlone(t *testing.T) {
 				packets = append(packets, Packet{In: "eth0", Protocol: rawip.TCP, Source: from, Destination: to, Part: part})
 			}
 		}
-		for _, trace := range traceAfterRelays(t, packets, []relay.Relay{r}) {
+		for _, trace := range traceDuringRelay(t, packets, r) {
 			if !trace.Arrived() {
 				t.Errorf("%+v didn't arrive; its steps are %v", packets[trace.Test], trace.Steps)
+			}
+			if ip, _ := rawip.Parse(trace.Network); ip.TTL != 255 { // a firewall may insist on a minimum
+				t.Errorf("%+v has the TTL %d", packets[trace.Test], ip.TTL)
 			}
 		}
 	}
 }
 
-// A firewall may insist on a minimum TTL.
-func TestPacketsHaveTheHighestTTLOnceTheRelayIsGone(t *testing.T) {
-	testenv.HostOnly(t)
-	vip := netip.MustParseAddrPort("192.0.2.2:80")
-	later := Packet{In: "eth0", Protocol: rawip.TCP, Part: Later, Destination: vip}
-	later.Source = netip.MustParseAddrPort("192.0.2.165:61000")
-	r := relay.Relay{Address: vip.Addr(), In: "eth0", Out: "eth0"}
-	traces := traceAfterRelays(t, []Packet{later}, []relay.Relay{r}, nil)
-	if ip, _ := rawip.Parse(traces[0].Network); ip.TTL != 255 {
-		t.Errorf("the TTL is %d, want 255", ip.TTL)
-	}
-}
-
-// traceAfterRelays sets each list of relays in turn on a new host, and then traces the packets.
-func traceAfterRelays(t *testing.T, packets []Packet, changes ...[]relay.Relay) (traces []Trace) {
+// traceDuringRelay sets a relay on a new host, and then traces the packets.
+func traceDuringRelay(t *testing.T, packets []Packet, r relay.Relay) (traces []Trace) {
 	var trial error
 	ns := newHost(t)
 	ns.Do(t, func() { trial = relay.Try() })
 	testenv.Needs(t, "relay", trial)
 	ns.Do(t, func() {
-		for _, relays := range changes {
-			_, err := relay.Set(t.Context(), relays)
-			testenv.Must(t, err)
-		}
+		_, err := relay.Set(t.Context(), []relay.Relay{r})
+		testenv.Must(t, err)
 		s, err := Start()
 		testenv.Must(t, err)
 		for i, p := range packets {
