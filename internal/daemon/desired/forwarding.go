@@ -16,17 +16,23 @@ func Forwarding(cfg *config.Config) (all []forwardguard.Interface) {
 			continue
 		}
 		layout := natLayoutOf(cfg, ipv6)
-		for _, name := range vipInterfaces(cfg) {
+		names := vipInterfaces(cfg)
+		for _, name := range names {
 			i := forwardguard.Interface{Name: name, IPv6: ipv6, Links: layout.links[name]}
 			if layout.facesClients[name] {
 				i.ServerNetworks = layout.serverNetworks[name]
 			} else {
-				hasAllServers := slices.Equal(layout.withServers, []string{name}) && !layout.hasRoutedServers
+				hasAllServers := slices.Equal(layout.withServers, []string{name}) && len(layout.routed) == 0
 				i.Inner = len(layout.serverNetworks[name]) > 0 || hasAllServers
 			}
 			// A real server outside all the VIPs' networks may be behind any interface that has no NAT service.
-			if layout.hasRoutedServers && !layout.listens[name] {
+			if len(layout.routed) > 0 && !layout.listens[name] {
 				i.Inner = true
+			}
+			for _, other := range names {
+				if other != name && !i.Inner {
+					i.Servers = append(i.Servers, layout.routed[other]...)
+				}
 			}
 			all = append(all, i)
 		}
@@ -64,9 +70,10 @@ type natLayout struct {
 	// That may be an internal service, which doesn't make its network an outer one.
 	facesClients map[string]bool
 	// serverNetworks lists the networks with real servers whose service has its VIP on another network.
-	serverNetworks   map[string][]netip.Prefix
-	withServers      []string // the interfaces that have a VIP on some real server's network
-	hasRoutedServers bool     // some real server is outside all the VIPs' networks
+	serverNetworks map[string][]netip.Prefix
+	withServers    []string // the interfaces that have a VIP on some real server's network
+	// routed lists the real servers that are outside all the VIPs' networks, by the interface of their service's VIP.
+	routed map[string][]netip.Addr
 }
 
 func natLayoutOf(cfg *config.Config, ipv6 bool) natLayout {
@@ -75,6 +82,7 @@ func natLayoutOf(cfg *config.Config, ipv6 bool) natLayout {
 		listens:        map[string]bool{},
 		facesClients:   map[string]bool{},
 		serverNetworks: map[string][]netip.Prefix{},
+		routed:         map[string][]netip.Addr{},
 	}
 	networks := vipNetworks{interfaces: map[netip.Prefix]string{}}
 	vips := map[netip.Addr]string{}
@@ -101,7 +109,7 @@ func natLayoutOf(cfg *config.Config, ipv6 bool) natLayout {
 			network, found := networks.find(server.Address)
 			if !found {
 				layout.facesClients[vips[vip]] = true
-				layout.hasRoutedServers = true
+				layout.routed[vips[vip]] = append(layout.routed[vips[vip]], server.Address)
 				continue
 			}
 			name := networks.interfaces[network]

@@ -33,6 +33,14 @@ func TestForwardingTellsInnerFromOuterInterfaces(t *testing.T) {
 			"eth1", servers{web: "10.9.0.11"},
 			interfaces{{Name: "eth0"}, {Name: "eth1", Inner: true}, {Name: "eth2", Inner: true}},
 		},
+		"servers outside the VIPs' networks, and an internal service": {
+			"eth1", servers{web: "10.9.0.11", "10.1.0.1:5432": "10.1.0.12"},
+			interfaces{
+				{Name: "eth0"},
+				{Name: "eth1", Servers: []netip.Addr{netip.MustParseAddr("10.9.0.11")}},
+				{Name: "eth2", Inner: true},
+			},
+		},
 		"both networks on one interface": {
 			"eth0", servers{web: "10.1.0.11"},
 			interfaces{{Name: "eth0", ServerNetworks: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24")}}, {Name: "eth2"}},

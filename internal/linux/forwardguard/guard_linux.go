@@ -8,11 +8,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/nft"
+	"github.com/haldir-lb/haldir/internal/linux/nldump"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -30,6 +33,28 @@ type Interface struct {
 	Inner bool
 	// ServerNetworks lists the real servers' networks on an interface that faces their clients too.
 	ServerNetworks []netip.Prefix
+	// Servers lists the real servers of other interfaces' services that the config doesn't place, as when a VIP is a
+	// /32. Any of this interface's own networks that has one of them counts among the ServerNetworks.
+	Servers []netip.Addr
+}
+
+// withOwnNetworks returns i with the ServerNetworks that follow from Servers and the interface's current addresses.
+func (i Interface) withOwnNetworks() (Interface, error) {
+	if len(i.Servers) == 0 {
+		return i, nil
+	}
+	link, err := net.InterfaceByName(i.Name)
+	if err != nil {
+		return i, nil // it gets its networks when it appears
+	}
+	own, err := nldump.Addresses(link.Index)
+	i.ServerNetworks = slices.Clip(i.ServerNetworks)
+	for _, a := range own {
+		if slices.ContainsFunc(i.Servers, a.Prefix.Contains) {
+			i.ServerNetworks = slicesx.Include(i.ServerNetworks, a.Prefix.Masked())
+		}
+	}
+	return i, err
 }
 
 // names returns the interfaces on which the packets from this network can arrive.
@@ -117,6 +142,9 @@ func planFor(ctx context.Context, interfaces []Interface, record string) (p plan
 			return plan{}, err
 		}
 		if !i.Inner && operatorForwards == 0 {
+			if i, err = i.withOwnNetworks(); err != nil {
+				return plan{}, err
+			}
 			p.outer = append(p.outer, i)
 		}
 	}

@@ -157,6 +157,18 @@ func TestOnlyRealServersCanOpenConnections(t *testing.T) {
 	}
 }
 
+// That's how the director describes an inner interface whose VIPs are /32, if one of them has a service.
+func TestServersAreFoundInAnInterfacesOwnNetworks(t *testing.T) {
+	s := newSite(t, "eth1")
+	servers := []netip.Addr{netip.MustParseAddr("10.1.0.11"), netip.MustParseAddr("fd00:1::11")}
+	s.start([]forwardguard.Interface{
+		{Name: "eth0", Servers: servers[:1]}, {Name: "eth1", Servers: servers[:1]},
+		{Name: "eth0", IPv6: true, Servers: servers[1:]}, {Name: "eth1", IPv6: true, Servers: servers[1:]},
+	})
+	s.wantDrops()
+	s.wantEchoes(s.server, s.outerAt)
+}
+
 func TestBothNetworksOnOneInterface(t *testing.T) {
 	s := newSite(t, "eth0")
 	s.start([]forwardguard.Interface{
