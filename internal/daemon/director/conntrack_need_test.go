@@ -31,27 +31,29 @@ type natWall struct {
 
 func startBehind(t *testing.T, result desired.Firewall) *natWall {
 	w := &natWall{result: result}
-	startAlone(t, func(n *testNode) {
-		w.testNode = n
-		n.config.Services[0].Forward = "nat"
-		n.findNeeds = func(*config.Config) desired.Firewall {
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			w.tests++
-			return w.result
-		}
-		n.inspector = func(*config.Config) clientwatch.Inspection {
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			found := w.result
-			if n.host.KeepsSysctl(netif.IPVSConntrack) { // a need that's met doesn't show
-				found.NeedsConntrack, found.TracksIPVS = false, true
-			}
-			return clientwatch.Inspection{Firewall: found}
-		}
-	})
+	startAlone(t, w.prepare)
 	settle(time.Minute)
 	return w
+}
+
+func (w *natWall) prepare(n *testNode) {
+	w.testNode = n
+	n.config.Services[0].Forward = "nat"
+	n.findNeeds = func(*config.Config) desired.Firewall {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.tests++
+		return w.result
+	}
+	n.inspector = func(*config.Config) clientwatch.Inspection {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		found := w.result
+		if n.host.KeepsSysctl(netif.IPVSConntrack) { // a need that's met doesn't show
+			found.NeedsConntrack, found.TracksIPVS = false, true
+		}
+		return clientwatch.Inspection{Firewall: found}
+	}
 }
 
 // shows changes the result of the firewall tests, and returns how many extra tests the director runs in a minute.
@@ -123,4 +125,16 @@ func TestInheritedNeedIsReconsidered(t *testing.T) {
 			w.wantTracking("after a crash", result.NeedsConntrack)
 		})
 	}
+}
+
+func TestBackupFollowsTheMasterUntilItCanTestForItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		walls := map[string]*natWall{"lvs1": {result: realNeed}, "lvs2": {result: guessedNoNeed}}
+		p := bootPair(t, func(n *testNode) { walls[n.config.Node].prepare(n) })
+		defer p.end()
+		settle(15 * time.Second)
+		walls["lvs2"].wantTracking("on the stand-in", true)
+		walls["lvs2"].shows(realNoNeed)
+		walls["lvs2"].wantTracking("on the real interface", false)
+	})
 }
