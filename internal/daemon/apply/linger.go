@@ -30,8 +30,8 @@ type lingerState struct {
 	// clean is true if the kernel is known to have no linger rules. It starts out false, because a previous process may
 	// have left some.
 	clean bool
-	// cleared holds the VIPs in desired.Lingering.Gone whose connections have been dealt with, so that they aren't
-	// searched for again.
+	// cleared holds the VIPs whose connections have been dealt with, so that they aren't searched for again. The value
+	// is true for those in desired.Lingering.Gone, and false for those in Lost.
 	cleared map[netip.Addr]bool
 }
 
@@ -228,9 +228,9 @@ func (a *Applier) acceptHidden(ctx context.Context, routing netif.Routing, addre
 func (a *Applier) resetStranded(ctx context.Context, w Work) {
 	cleared := make(map[netip.Addr]bool, len(w.Lingering.Gone))
 	var taken []netip.Addr
-	for _, address := range w.Lingering.Gone {
-		cleared[address] = true
-		if !a.linger.cleared[address] {
+	for i, address := range slices.Concat(w.Lingering.Gone, w.Lingering.Lost) {
+		cleared[address] = i < len(w.Lingering.Gone)
+		if was, known := a.linger.cleared[address]; !known || was != cleared[address] {
 			taken = append(taken, address)
 		}
 	}
@@ -239,6 +239,7 @@ func (a *Applier) resetStranded(ctx context.Context, w Work) {
 		return
 	}
 	sockets, err := a.host.StrandedSockets(taken)
+	sockets = slicesx.Filter(sockets, func(s tcpconn.Socket) bool { return s.Closed || cleared[s.Local.Addr()] })
 	if len(sockets) > 0 {
 		err = a.reset(ctx, w, sockets)
 	}

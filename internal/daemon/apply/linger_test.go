@@ -130,6 +130,24 @@ func TestSocketsAreResetWhileTheAddressCanSend(t *testing.T) {
 	f.wantChanges(withoutAddress, gone)
 }
 
+func TestOnlyClosedSocketsAreResetWhileTheAddressMayReturn(t *testing.T) {
+	host := applytest.NewHost()
+	at := []netip.Addr{moving.Prefix.Addr()}
+	host.Sockets = []tcpconn.Socket{
+		{Local: netip.AddrPortFrom(at[0], 80), Closed: true},
+		{Local: netip.AddrPortFrom(at[0], 22)},
+	}
+	f := newLingerFixture(t, host)
+	f.wantChanges(withAddress, desired.Lingering{}, "add")
+	f.wantChanges(withoutAddress, desired.Lingering{Lost: at},
+		"remove", "1 hidden", "1 routes", "reset 1 sockets", "0 routes", "0 hidden")
+	if len(host.Sockets) != 1 || host.Sockets[0].Closed {
+		t.Errorf("the sockets %v are left, want the open one", host.Sockets)
+	}
+	f.wantChanges(withoutAddress, desired.Lingering{Gone: at},
+		"1 hidden", "1 routes", "reset 1 sockets", "0 routes", "0 hidden")
+}
+
 func TestResetIsAnEventOfALingerOnlyAfterOne(t *testing.T) {
 	address := moving.Prefix.Addr()
 	before := map[journal.Kind]desired.Lingering{

@@ -25,6 +25,9 @@ type Lingering struct {
 	Services map[ipvsctl.ServiceKey]KeptService
 	// Gone lists the VIPs that another node holds, and on which none of this node's connections can continue.
 	Gone []netip.Addr
+	// Lost lists the VIPs that another node holds after a fault. They may come back, so only the connections that their
+	// server has already closed are reset.
+	Lost []netip.Addr
 }
 
 // KeptService describes an IPVS service that stays in the kernel after a handover, so that its connections can finish.
@@ -41,6 +44,7 @@ func (l Lingering) HasRules() bool { return len(l.Relays)+len(l.Hidden)+len(l.Le
 // Equal reports whether two states are equal.
 func (l Lingering) Equal(other Lingering) bool {
 	return slices.Equal(l.Gone, other.Gone) &&
+		slices.Equal(l.Lost, other.Lost) &&
 		maps.Equal(l.Services, other.Services) &&
 		reflect.DeepEqual(l.Relays, other.Relays) &&
 		reflect.DeepEqual(l.Leaving, other.Leaving) &&

@@ -63,10 +63,11 @@ func TestEachPartOfALingerIsAChange(t *testing.T) {
 		state    Lingering
 		hasRules bool
 	}{
-		"a relayed address": {Lingering{Relays: []relay.Relay{{Address: vip}}}, true},
-		"a hidden address":  {Lingering{Hidden: []relay.Hidden{{Address: vip}}}, true},
-		"a lost address":    {Lingering{Gone: []netip.Addr{vip}}, false},
-		"a kept service":    {Lingering{Services: map[ipvsctl.ServiceKey]KeptService{configtest.WebKey: {}}}, false},
+		"a relayed address":   {Lingering{Relays: []relay.Relay{{Address: vip}}}, true},
+		"a hidden address":    {Lingering{Hidden: []relay.Hidden{{Address: vip}}}, true},
+		"a lost address":      {Lingering{Gone: []netip.Addr{vip}}, false},
+		"one that may return": {Lingering{Lost: []netip.Addr{vip}}, false},
+		"a kept service":      {Lingering{Services: map[ipvsctl.ServiceKey]KeptService{configtest.WebKey: {}}}, false},
 	} {
 		if test.state.Equal(Lingering{}) {
 			t.Errorf("%s is no change", name)

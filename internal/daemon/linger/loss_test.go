@@ -70,10 +70,14 @@ func (p *pair) wantFate(want fate) {
 	p.successor.want("without a linger")
 	graces := map[fate]time.Duration{resetSoon: shortGrace, resetLater: grace}
 	if grace, waits := graces[want]; waits {
-		if due := p.now.Add(grace); !p.old.Next.Equal(due) {
-			p.Errorf("the next step is due at %v, want %v", p.old.Next, due)
+		began := p.now
+		for _, wait := range []time.Duration{closeTime, grace} {
+			if due := began.Add(wait); !p.old.Next.Equal(due) {
+				p.Errorf("the next step is due at %v, want %v", p.old.Next, due)
+			}
+			p.pass(time.Second)
 		}
-		p.pass(grace - time.Second)
+		p.pass(grace - 3*time.Second)
 		p.old.want("during the grace")
 		p.pass(time.Second)
 	}
@@ -213,6 +217,16 @@ func TestNothingIsResetWhileTheNodeStillHasTheAddress(t *testing.T) {
 	p.old.want("before the announcement")
 	p.old.release()
 	p.wantFate(resetNow)
+}
+
+func TestClosedConnectionsGetNoGrace(t *testing.T) {
+	p := newPair(t, longest, longest)
+	p.old.track(down(config.TrackProcess, 0))
+	p.old.lose(vrrp.Leaving, vrrp.ReasonTracker)
+	p.pass(time.Second)
+	if host := p.old.Host; len(host.Lost) != 1 || len(host.Gone) != 0 {
+		t.Errorf("after a second, the lost VIPs are %v, and those that are gone are %v", host.Lost, host.Gone)
+	}
 }
 
 func TestEachFaultHasItsOwnGrace(t *testing.T) {

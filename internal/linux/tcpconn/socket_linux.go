@@ -5,12 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/haldir-lb/haldir/internal/linux/nldump"
 )
+
+// finSent lists the states of a socket that's waiting for its FIN to be acknowledged.
+var finSent = []uint8{unix.BPF_TCP_FIN_WAIT1, unix.BPF_TCP_CLOSING, unix.BPF_TCP_LAST_ACK}
 
 // readSockets returns the open sockets at some addresses.
 func readSockets(wanted map[netip.Addr]bool) ([]Socket, error) {
@@ -19,7 +23,8 @@ func readSockets(wanted map[netip.Addr]bool) ([]Socket, error) {
 			return Socket{}, false
 		}
 		c := Connection{Local: s.Local, Remote: s.Remote, Unanswered: unanswered(s)}
-		return Socket{Connection: c, Request: s.Request()}, true
+		closed := s.Inode == 0 && slices.Contains(finSent, s.State)
+		return Socket{Connection: c, Closed: closed, Request: s.Request()}, true
 	})
 	if err != nil {
 		return nil, fmt.Errorf("listing TCP sockets (the kernel needs the module tcp_diag): %w", err)

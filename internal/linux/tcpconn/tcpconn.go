@@ -19,6 +19,8 @@ type Connection struct {
 // Socket is a connection that ends in the network namespace of this process.
 type Socket struct {
 	Connection
+	// Closed is true if the program has closed the socket, or has exited, and only the kernel is still finishing it.
+	Closed bool
 	// Request is the message by which the kernel finds exactly this socket.
 	Request []byte
 }
