@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/hindrance"
@@ -69,6 +70,13 @@ func faults() map[string]fault {
 				f.Routers[0].Members[1].Ineligible = hindrance.Of(hindrance.Tracker, "file /etc/haldir/drain")
 			},
 			want: "unless you took lvs2 out of service on purpose",
+		},
+		"standby that fails a script": {
+			change: func(f *eligibility.Facts) {
+				f.Routers[0].Trackers = []config.Tracker{{Kind: config.TrackScript, Label: "role"}}
+				f.Routers[0].Members[1].Ineligible = hindrance.Of(hindrance.Tracker, "role")
+			},
+			want: "if the script only succeeds on a primary, add leader = true",
 		},
 		"replica without the key": {
 			change: func(f *eligibility.Facts) {

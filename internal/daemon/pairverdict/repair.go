@@ -38,13 +38,17 @@ func repairOf(r eligibility.Router, member eligibility.Member, n eligibility.Nod
 		}
 		return startServers(r, member), true
 	}
-	if lacksNothing(member) && keptOutByOperator(r, member) {
-		return fmt.Sprintf("unless you took %s out of service on purpose, find out why %s there%s",
-			member.Node, eligibility.Clause(member.Ineligible), details), false
-	}
 	cause := cmp.Or(member.Lack, member.MissingAddress, member.Ineligible)
 	what := cmp.Or(eligibility.Clause(cause), "it is not taking part in the election")
-	return fmt.Sprintf("fix the problem on %s: %s%s", member.Node, what, details), false
+	step = fmt.Sprintf("fix the problem on %s: %s%s", member.Node, what, details)
+	if lacksNothing(member) && keptOutByOperator(r, member) {
+		step = fmt.Sprintf("unless you took %s out of service on purpose, find out why %s there%s",
+			member.Node, eligibility.Clause(member.Ineligible), details)
+	}
+	if t := trackerOf(r, cause.Subjects.First()); t.Kind == config.TrackScript && !t.Leader && !member.Master {
+		step = "if the script only succeeds on a primary, add leader = true to its tracker; otherwise, " + step
+	}
+	return step, false
 }
 
 // trackerOf returns the tracker of r that a hindrance's subject names. It returns the zero Tracker if only another
