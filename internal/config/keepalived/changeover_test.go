@@ -101,7 +101,7 @@ func TestSettingsWithoutEffectAreNotReported(t *testing.T) {
 }
 
 func TestTimeoutAboveTheIntervalKeepsTheInterval(t *testing.T) {
-	file := strings.Replace(tracked, `"COMMAND"`, "/bin/ask\ninterval 3\ntimeout 10\nfall 5", 1)
+	file := strings.Replace(tracked, `"COMMAND"`, "/bin/ask\ninterval 3\ntimeout 10\nfall 5\nweight -20", 1)
 	text, report := imported(t, file, nil)
 	wantAll(t, text, `every = "3s", timeout = "10s", fall = 5`)
 	if report != "" {

@@ -488,7 +488,8 @@ func (t *translator) blocks() (all []*block) {
 var (
 	keyOrder = map[string][]string{
 		"[[vrrp]]": strings.Fields(`name interface router_id version checksum authentication hmac priority interval
-			preempt preempt_delay peers min_ttl vmac without_carrier obey_firewall addresses also routes rules track`),
+			preempt preempt_delay peers min_ttl vmac without_carrier obey_firewall addresses also routes rules track
+			keep_if_all_down`),
 		"[[service]]": strings.Fields(`name listen fwmark protocol scheduler forward scheduler_flags persistence
 			persistence_mask persistence_prefix persistence_engine one_packet quorum hysteresis sorry drain
 			on_failure load`),

@@ -76,12 +76,13 @@ func TestScripts(t *testing.T) {
 		if !strings.Contains(text, "track = ["+test.want) {
 			t.Errorf("%s: no %s in\n%s", test.command, test.want, text)
 		}
-		// Only a process that was never seen has a different effect than with keepalived.
-		differences := strings.Count(test.want, "{ process")
-		allNotes := strings.Count(report, "\n")
-		processNotes := strings.Count(report, "until this was up once")
-		if allNotes != differences || processNotes != differences {
-			t.Errorf("%s: want %d differences in the report:\n%s", test.command, differences, report)
+		// A process differs from keepalived if it was never seen, and a script if it only succeeds on a primary.
+		note := "leader = true"
+		if strings.HasPrefix(test.want, "{ process") {
+			note = "until this was up once"
+		}
+		if strings.Count(report, "\n") != 1 || !strings.Contains(report, note) {
+			t.Errorf("%s: want only the note with %q in the report:\n%s", test.command, note, report)
 		}
 	}
 }
@@ -260,6 +261,31 @@ func TestScriptsKeepTheirNames(t *testing.T) {
 		text, _ := imported(t, file, nil)
 		if got := loadConfig(t, text).VRRP[0].Track[0].Name(); got != test.want {
 			t.Errorf("%s: the tracker is called %q, want %q", about, got, test.want)
+		}
+	}
+}
+
+func TestBackupHookRunsWhileAScriptThatStoppedKeepalivedFails(t *testing.T) {
+	const stops = "pgrep -x nginx || systemctl stop keepalived"
+	tests := []struct {
+		name, script, weight, hooks string
+		want                        bool
+	}{
+		{"a hook for the backup", stops, "-5", "notify_backup /bin/page", true},
+		{"without preemption", stops, "-5", "nopreempt\nnotify /bin/page", true},
+		{"a hook for the master", stops, "-5", "notify_master /bin/page", false},
+		{"no weight", stops, "0", "notify_backup /bin/page", false},
+		{"an ordinary script", "pgrep -x nginx", "-5", "notify_backup /bin/page", false},
+	}
+	for _, test := range tests {
+		file := withLines(trackedBy("/opt/alive\"\n\tweight \""+test.weight), test.hooks)
+		text, report := imported(t, file, map[string]string{"/opt/alive": test.script})
+		if strings.Contains(text, "keep_if_all_down = true") != test.want {
+			t.Errorf("%s: the config is\n%s", test.name, text)
+		}
+		losesWeight := test.weight != "0" && !strings.Contains(text, "weight = ")
+		if strings.Contains(report, "weight -5: was left out") != losesWeight {
+			t.Errorf("%s: the report is\n%s", test.name, report)
 		}
 	}
 }

@@ -53,6 +53,7 @@ func (t *translator) translate() {
 		t.group(g)
 	}
 	t.reportMasterOnly()
+	t.keepBackupHooks()
 	for _, s := range t.root.all("virtual_server") {
 		if t.isLeftover(s) {
 			t.leftover(s)
