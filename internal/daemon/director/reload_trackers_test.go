@@ -9,6 +9,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -28,6 +29,11 @@ func TestTrackerThatFailsOnTheMasterNeedsForce(t *testing.T) {
 	}
 	for name, settings := range trackers {
 		withServers(t, name, func(t *testing.T, p *pairOfNodes) {
+			for _, n := range p.nodes {
+				n.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: netif.Link{Name: "eth0"}})
+				n.director.watchKernel(netif.Event{Kind: netif.Synced})
+			}
+			synctest.Wait()
 			text := configTracking(settings)
 			for _, request := range []api.ReconfigureRequest{{DryRun: true}, {}, {Pair: true}} {
 				if result := p.reloadTo(text, request); result.Applied || !mentions(result.Errors, "--force") {
@@ -119,7 +125,12 @@ func TestRollbackOfAPairLeavesTheVIP(t *testing.T) {
 					request.Confirm = api.MillisecondsOf(confirm)
 				}
 				p.reloadTo(configTracking(mistypedPort), request)
-				p.runChecks()
+				for _, name := range []string{"lvs2", "lvs1"} { // in the order in which they got the change
+					for _, check := range p.targetsOf(name) {
+						p.nodes[name].sendVerdict(check.ID, verdictOf(check, serversWork(check)).Status)
+					}
+					synctest.Wait()
+				}
 				settle(time.Second / 2)
 				rollBack(p)
 				settle(15 * time.Second)

@@ -76,7 +76,7 @@ type Preview struct {
 	Taken []Taken
 	// Down is what isn't being served before the reload.
 	Down Down
-	// LinksUp says which of this host's interfaces work, by name.
+	// LinksUp says which of this host's interfaces work, by name. It's nil until all of them are known.
 	LinksUp map[string]bool
 }
 

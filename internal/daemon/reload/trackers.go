@@ -66,7 +66,7 @@ func (r *Reloader) statesOf(ctx context.Context, next Candidate, trackers []newT
 	wanted := make(map[string]bool)
 	for _, t := range trackers {
 		wanted[t.Target()] = true
-		if t.Kind == config.TrackInterface && !next.LinksUp[t.Subject] {
+		if t.Kind == config.TrackInterface && next.LinksUp != nil && !next.LinksUp[t.Subject] {
 			states.Links[desired.InterfaceTrackerOf(t.Tracker)] = track.Down
 		}
 	}
