@@ -13,6 +13,10 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
+// trackerAttempts is how often a trial runs a tracker's check before it gives up. That takes a few seconds, in which a
+// server that was restarted just before the reload can come up.
+const trackerAttempts = 8
+
 // newTracker is a tracker that a reload adds to a block, or changes there.
 type newTracker struct {
 	config.Tracker
@@ -71,7 +75,11 @@ func (r *Reloader) statesOf(ctx context.Context, next Candidate, trackers []newT
 		}
 	}
 	isWanted := func(check healthcheck.Target) bool { return wanted[check.ID] }
-	states.Health = r.try(ctx, slicesx.Filter(desired.NewProbes(next.Config).Targets, isWanted))
+	checks := slicesx.Filter(desired.NewProbes(next.Config).Targets, isWanted)
+	for i := range checks {
+		checks[i].Fall = max(checks[i].Fall, trackerAttempts)
+	}
+	states.Health = r.try(ctx, checks)
 	return states, nil
 }
 
