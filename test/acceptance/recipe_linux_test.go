@@ -109,7 +109,8 @@ func (r recipe) check() config.Check {
 
 // tracksProcess reports whether the nodes notice immediately that their proxy has exited.
 func (r recipe) tracksProcess() bool {
-	return slices.ContainsFunc(r.router().Track, func(t config.Tracker) bool { return t.Kind == config.TrackProcess })
+	instant := func(t config.Tracker) bool { return t.Kind == config.TrackProcess && !t.Polled }
+	return slices.ContainsFunc(r.router().Track, instant)
 }
 
 // checksAnswers reports whether that check sends a request, and does not only connect.

@@ -78,8 +78,8 @@ func TestFallEndsTheFlappingThatANotifyScriptCauses(t *testing.T) {
 	s := newSite(t)
 	web1 := s.host("web1").plug("eth0", "lan", "192.0.2.2/24")
 	web2 := s.host("web2").plug("eth0", "lan", "192.0.2.3/24")
-	// The "server" is down while /run/restarting exists.
-	const restart = "#!/bin/sh\ntouch /run/restarting; sleep 2; mv /run/restarting /run/restarted\n"
+	// The "server" is down while /run/restarting exists. The script doesn't wait for it, so the failure counts.
+	const restart = "#!/bin/sh\ntouch /run/restarting; (sleep 4; mv /run/restarting /run/restarted) >/dev/null 2>&1 &\n"
 	const config = plainPair + `keep_if_all_down = true
 track = [{ script = ["/bin/sh", "-c", "test ! -e /run/restarting"], every = "300ms", fall = 3 }]
 notify = { master = ["/usr/local/sbin/restart"], user = "root" }

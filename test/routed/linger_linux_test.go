@@ -30,7 +30,7 @@ func TestLingerInOrdinarySetups(t *testing.T) {
 		"maintenance":                     (*lingerPair).entersMaintenance,
 		"time is over":                    (*lingerPair).runsOutOfTime,
 		"successor without linger":        (*lingerPair).hasUnableSuccessor,
-		"by default":                      (*lingerPair).lingersByDefault,
+		"with only a port check":          (*lingerPair).onlyTracksAPort,
 		"without the key":                 (*lingerPair).hasNoLinger,
 	})
 }
@@ -101,13 +101,21 @@ func (p *lingerPair) failsBack() {
 	p.thereAndBack("one", "two")
 }
 
-func (p *lingerPair) lingersByDefault() {
+// onlyTracksAPort expects no linger, because the server may be one that all clients have to share.
+func (p *lingerPair) onlyTracksAPort() {
 	p.one.startTalker(anyAddress)
 	p.two.startTalker(anyAddress)
 	tracker := fmt.Sprintf("track = [{ check = { port = %d } }]", talkPort)
 	p.start(tracker, tracker)
 	p.one.awaitVerdict("OK")
-	p.thereAndBack("one", "two")
+	idle := p.open(talkPort, "one")
+	p.one.command("failover", 0)
+	status, err := p.one.API().Status(p.Context())
+	testenv.Must(p.T, err)
+	if len(status.Lingers) > 0 {
+		p.Fatalf("the old master lingers: %+v", status.Lingers)
+	}
+	p.wantReset(idle)
 }
 
 func (p *lingerPair) hasVirtualMAC() {

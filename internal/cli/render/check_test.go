@@ -101,8 +101,8 @@ func TestAdviceNamesOnlyKeysThatHelp(t *testing.T) {
 	)
 	dualStack := strings.Replace(proxy, "/24'", "/24', '2001:db8::1/64'", 1)
 	tests := map[string]struct{ text, want string }{
-		"a proxy":         {proxy, "preempt_delay keep_if_all_down"},
-		"both families":   {dualStack, "preempt_delay keep_if_all_down"},
+		"a proxy":         {proxy, all},
+		"both families":   {dualStack, all},
 		"a process":       {edgeBlock + "track = [{ process = 'haproxy' }]", all},
 		"the quick start": {proxy + "linger = '30s'\npreempt_delay = '30s'\nkeep_if_all_down = true", ""},
 		"a gateway":       {edgeBlock, "preempt_delay"},
@@ -111,7 +111,7 @@ func TestAdviceNamesOnlyKeysThatHelp(t *testing.T) {
 		"a name server":   {edgeBlock + "track = [{ check = { type = 'dns', port = 53 } }]", "preempt_delay keep_if_all_down"},
 		"peers":           {proxy + "peers = ['192.0.2.1', '192.0.2.2']", "preempt_delay keep_if_all_down"},
 		"units":           {proxy + "units = ['a.service']", "preempt_delay keep_if_all_down"},
-		"no preemption":   {proxy + "preempt = false", "keep_if_all_down"},
+		"no preemption":   {proxy + "preempt = false", "linger keep_if_all_down"},
 		"an owner":        {strings.Replace(edgeBlock, "150", "255", 1), ""},
 		"a weight":        {edgeBlock + "track = [{ process = 'haproxy', weight = -60 }]", "linger"},
 		"a leader":        {edgeBlock + "track = [{ check = { port = 8008 }, leader = true }]", ""},
