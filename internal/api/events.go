@@ -36,7 +36,8 @@ type EventsResult struct {
 type OtherEvents struct {
 	Node   string          `json:"node"`   // the name of the node
 	Events []journal.Event `json:"events"` // its events, the oldest first
-	// Problem is why the node's events are missing, if they are.
+	// Problem is why the node's events are missing, if they are. Events then only has those about its recent moves,
+	// as far as this node has a copy.
 	Problem string `json:"problem,omitempty"`
 	// Ahead is how far the node's clock is ahead of this node's, if a difference was noticed. It is negative if the
 	// clock is behind.

@@ -95,7 +95,7 @@ type Status struct {
 
 // Failure is a failure that has cost a master its role.
 type Failure struct {
-	At   time.Time `json:"at"`   // when this node recorded it
+	At   time.Time `json:"at"`   // when this node recorded it, or was last known to be alive before a crash
 	Text string    `json:"text"` // which node took over and why, as far as this node knows
 }
 

@@ -95,7 +95,11 @@ func (c *eventsCommand) events(ctx context.Context, request api.EventsRequest) e
 	errs := []error{c.printEvents(append([]api.OtherEvents{own}, result.Others...)...)}
 	for _, other := range result.Others {
 		if other.Problem != "" {
-			errs = append(errs, fmt.Errorf("the events of %s are missing: %s", other.Node, other.Problem))
+			except := ""
+			if len(other.Events) > 0 {
+				except = ", except for the moves that it reported earlier"
+			}
+			errs = append(errs, fmt.Errorf("the events of %s are missing%s: %s", other.Node, except, other.Problem))
 		}
 		if offset := other.Ahead.Duration().Abs(); offset >= notableOffset {
 			c.progressf("The clock of %s differs by %v, so its times were converted to this node's clock.",

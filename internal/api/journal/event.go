@@ -22,6 +22,7 @@ type Kind string
 const (
 	KindStart      Kind = "start"       // the director process started, perhaps after a crash
 	KindStop       Kind = "stop"        // the node was stopped
+	KindCrash      Kind = "crash"       // the node died without stopping; At is when it was last known to be alive
 	KindTransition Kind = "transition"  // a virtual router changed its state
 	KindTakeover   Kind = "takeover"    // a failure moved a virtual router to or from this node
 	KindMove       Kind = "move"        // a virtual router moved to or from this node without a known failure
@@ -45,10 +46,17 @@ const (
 
 // Kinds lists all kinds.
 var Kinds = []Kind{
-	KindStart, KindStop, KindTransition, KindTakeover, KindMove, KindAnycast, KindLinger, KindHealth, KindReload,
-	KindProcess, KindSplitBrain, KindAddress, KindRouting, KindDrift, KindIPVS, KindPool, KindOperator, KindPair,
-	KindFirewall, KindNotify, KindDrill,
+	KindStart, KindStop, KindCrash, KindTransition, KindTakeover, KindMove, KindAnycast, KindLinger, KindHealth,
+	KindReload, KindProcess, KindSplitBrain, KindAddress, KindRouting, KindDrift, KindIPVS, KindPool, KindOperator,
+	KindPair, KindFirewall, KindNotify, KindDrill,
 }
+
+// Values of Event.To for KindStart. Stored events have them, so they can't change.
+const (
+	NodeStarted       = "started" // the whole daemon, as opposed to only a new director process
+	DirectorUpgraded  = "director process replaced by an upgrade"
+	DirectorRestarted = "director process restarted after its death"
+)
 
 // Values of Event.To for KindLinger.
 const (

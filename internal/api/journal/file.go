@@ -60,8 +60,8 @@ func read(path string, failed func(error) error) ([]Event, error) {
 				continue
 			}
 			events = append(events, e.Cleaned())
-			if len(events) >= 2*maxEvents { // drop old events in batches, to limit both memory and copying
-				newest := events[len(events)-maxEvents:]
+			if len(events) >= 2*MaxEvents { // drop old events in batches, to limit both memory and copying
+				newest := events[len(events)-MaxEvents:]
 				events = append(events[:0], newest...)
 			}
 		}

@@ -13,8 +13,8 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
-// maxEvents is the maximum number of events in memory.
-const maxEvents = 4096
+// MaxEvents is the maximum number of events in memory.
+const MaxEvents = 4096
 
 // Journal is safe for concurrent use.
 type Journal struct {
@@ -23,8 +23,9 @@ type Journal struct {
 	writing syncx.Busy                              // measures how long the current write has been running
 
 	mu      sync.Mutex
-	events  []Event       // guarded by mu: the newest events, at most maxEvents, sorted by ID
+	events  []Event       // guarded by mu: the newest events, at most MaxEvents, sorted by ID
 	last    uint64        // guarded by mu: the newest ID
+	earlier uint64        // guarded by mu: the newest ID of earlier runs
 	written uint64        // guarded by mu: the newest ID on disk
 	lost    uint64        // guarded by mu: the number of events that were dropped before they were written
 	problem string        // guarded by mu: the error of the last write; empty if that succeeded
@@ -65,7 +66,7 @@ func (j *Journal) Add(e Event) {
 	e.ID = max(microseconds, j.last+1)
 	j.last = e.ID
 	j.events = append(j.events, e)
-	if excess := len(j.events) - maxEvents; excess > 0 {
+	if excess := len(j.events) - MaxEvents; excess > 0 {
 		for _, gone := range j.events[:excess] {
 			if gone.ID > j.written {
 				j.lost++
@@ -89,6 +90,25 @@ func (j *Journal) After(id uint64, since time.Time) ([]Event, <-chan struct{}) {
 		return e.ID > id && !tooOld
 	}
 	return slicesx.Filter(j.events, wanted), j.changed
+}
+
+// Earlier returns the events in memory that earlier processes have recorded. Wait for Recalled first.
+func (j *Journal) Earlier() []Event {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return slicesx.Filter(j.events, func(e Event) bool { return e.ID <= j.earlier })
+}
+
+// Newest returns the ID of the newest event in memory that matches, or 0. matches must not use the journal.
+func (j *Journal) Newest(matches func(Event) bool) uint64 {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, e := range slices.Backward(j.events) {
+		if matches(e) {
+			return e.ID
+		}
+	}
+	return 0
 }
 
 // Recalled returns a channel that is closed when the events of earlier runs are in memory, or cannot
@@ -149,11 +169,12 @@ func (j *Journal) recall(earlier []Event, err error) {
 	if len(earlier) > 0 {
 		j.raiseIDsAbove(earlier[len(earlier)-1].ID)
 	}
-	if excess := len(earlier) + len(j.events) - maxEvents; excess > 0 {
+	if excess := len(earlier) + len(j.events) - MaxEvents; excess > 0 {
 		earlier = earlier[excess:]
 	}
 	if len(earlier) > 0 {
 		newestOnDisk := earlier[len(earlier)-1].ID
+		j.earlier = newestOnDisk
 		j.written = max(j.written, newestOnDisk)
 		j.last = max(j.last, newestOnDisk)
 	}

@@ -150,12 +150,12 @@ func TestNewEventWakesFollowers(t *testing.T) {
 
 func TestMemoryIsBounded(t *testing.T) {
 	j := New("unused")
-	for i := range maxEvents + 10 {
+	for i := range MaxEvents + 10 {
 		j.Add(event(i))
 	}
 	all, _ := j.After(0, time.Time{})
-	if len(all) != maxEvents || all[0].Subject != "10" {
-		t.Errorf("%d events from %s, want %d from 10", len(all), all[0].Subject, maxEvents)
+	if len(all) != MaxEvents || all[0].Subject != "10" {
+		t.Errorf("%d events from %s, want %d from 10", len(all), all[0].Subject, MaxEvents)
 	}
 	// Nothing was written, so the removed events are lost.
 	if _, lost := j.Trouble(); lost != 10 {
@@ -256,12 +256,12 @@ func TestStuckDiskDoesNotBlock(t *testing.T) {
 	}
 	j := New(path)
 	j.Start()
-	for i := range 2 * maxEvents {
+	for i := range 2 * MaxEvents {
 		j.Add(event(i))
 	}
 	all, _ := j.After(0, time.Time{})
-	if len(all) != maxEvents {
-		t.Errorf("%d events in memory, want %d", len(all), maxEvents)
+	if len(all) != MaxEvents {
+		t.Errorf("%d events in memory, want %d", len(all), MaxEvents)
 	}
 	began := time.Now()
 	j.Close(50 * time.Millisecond)

@@ -57,6 +57,16 @@ func Moves(nodes []api.OtherEvents) []Move {
 	return grouped
 }
 
+// Recent is how far back the status page goes, and for how long a node keeps the other nodes' events about moves.
+const Recent = 24 * time.Hour
+
+// AboutMoves reports whether Moves needs an event.
+func AboutMoves(e journal.Event) bool {
+	holds := vrrpstate.State(e.From).Holds() || vrrpstate.State(e.To).Holds()
+	beginsDrill := e.Kind == journal.KindDrill && e.To == journal.DrillBegan
+	return e.Move != nil || beginsDrill || (e.Kind == journal.KindTransition && holds)
+}
+
 // drillAuthor returns who started the drill that was running on a node at the given time, or "" if that's unknown. A
 // node that the drill has killed has no account of the move, but it has recorded the drill's beginning.
 func drillAuthor(nodes []api.OtherEvents, name string, at time.Time) (by string) {

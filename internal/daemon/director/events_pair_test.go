@@ -58,11 +58,43 @@ func TestEitherNodeExplainsEveryMove(t *testing.T) {
 			}
 		}
 
+		// lvs1 is switched off right after a command, and lvs2 remembers who ran it, even in a new process.
+		_, err = one.director.backend.Failover(asUser(t.Context(), "bob"), api.FailoverRequest{})
+		testenv.Must(t, err)
+		settle(100 * time.Millisecond)
 		p.kill("lvs1")
 		settle(10 * time.Second)
+		two.killDirector()
+		_ = two.endDirector()
+		two.startDirector()
+		settle(10 * time.Second)
+		want = append(want, "lvs1>lvs2 planned [failover] [bob]")
+		if got := two.movesSince(t, request); !slices.Equal(got, want) {
+			t.Errorf("without lvs1, the moves are %q, want %q", got, want)
+		}
 		got, err := two.director.backend.Events(t.Context(), request)
 		if err != nil || len(got.Others) != 1 || got.Others[0].Problem != api.PartnerSilent {
 			t.Errorf("with a dead partner: %+v, %v", got.Others, err)
+		}
+	})
+}
+
+func TestCrashIsRecordedAtTheNextStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := startSite(t, setup{}, discardLog()).machines[0]
+		settle(cacheRefresh + cacheInterval)
+		died := time.Now()
+		m.powerOff()
+		settle(30 * time.Second)
+		m.start()
+		settle(time.Second)
+		events, _ := m.node.director.journal.After(0, time.Time{})
+		crashes := slicesx.Filter(events, func(e journal.Event) bool { return e.Kind == journal.KindCrash })
+		if len(crashes) != 1 || crashes[0].At.After(died) || died.Sub(crashes[0].At) > cacheRefresh {
+			t.Fatalf("a crash at %v is recorded as %+v", died, crashes)
+		}
+		if failure := m.status().LastFailure; failure == nil || !failure.At.Equal(crashes[0].At) {
+			t.Errorf("the last failure is %+v, want the crash at %v", failure, crashes[0].At)
 		}
 	})
 }

@@ -2,6 +2,7 @@ package pairsync
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,7 +23,7 @@ func (p *Syncer) History(ctx context.Context) (api.History, error) {
 }
 
 // EventsOfPartners asks every other node for its events since the given time. A node that can't give them has a Problem
-// in the result.
+// in the result, and only the events about moves that this node has copied.
 func (p *Syncer) EventsOfPartners(ctx context.Context, since time.Time) ([]api.OtherEvents, error) {
 	partners := p.ExchangeAll(ctx)
 	if !p.Keyed() {
@@ -44,7 +45,23 @@ func (p *Syncer) EventsOfPartners(ctx context.Context, since time.Time) ([]api.O
 		}
 	}
 	requests.Wait()
-	return all, nil
+	return withCopies(all, p.MovesOfPartners(), since), nil
+}
+
+// withCopies adds the copied events since the given time for each node that hasn't answered.
+func withCopies(all, copies []api.OtherEvents, since time.Time) []api.OtherEvents {
+	for _, c := range copies {
+		c.Events = slicesx.Filter(c.Events, func(e journal.Event) bool { return !e.At.Before(since) })
+		i := slices.IndexFunc(all, func(o api.OtherEvents) bool { return o.Node == c.Node })
+		switch {
+		case len(c.Events) == 0:
+		case i < 0: // it's no longer one of the nodes, or hasn't been heard since this one started
+			all = append(all, c)
+		case all[i].Problem != "":
+			all[i].Events = c.Events
+		}
+	}
+	return all
 }
 
 // eventsOf asks one node for its events, and converts their times to this node's clock.

@@ -42,6 +42,7 @@ func (p *Syncer) Run(ctx context.Context) {
 		p.node.RereadAdvertKeys(ctx)
 		p.ExchangeAll(ctx)
 		p.configs.save() // retry if an earlier write failed
+		p.copyMoves(ctx)
 		select {
 		case <-ctx.Done():
 			return

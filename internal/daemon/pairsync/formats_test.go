@@ -13,5 +13,6 @@ var update = flag.Bool("update", false, "add new fields to the list of package f
 func TestFormatsKeepTheirFields(t *testing.T) {
 	formats.Check(t, *update, formats.Types{
 		"partners.json": reflect.TypeFor[map[string]partnerInfo](),
+		"moves.json":    reflect.TypeFor[map[string]movesCopy](),
 	})
 }

@@ -71,7 +71,9 @@ type Options struct {
 	Maintenance func(context.Context, api.MaintenanceRequest) (api.MaintenanceResult, error)
 	// Events returns this node's events.
 	Events func(context.Context) ([]journal.Event, error)
-	// Shared lists data to keep in sync in addition to the overrides and the config, which are always included.
+	// LastMove returns the ID of this node's newest event that's timeline.AboutMoves.
+	LastMove func() uint64
+	// Shared lists data to keep in sync in addition to the overrides, the config and the moves, which are always included.
 	Shared      []Shared
 	StateFolder *statefile.Folder
 }
@@ -83,6 +85,7 @@ type Syncer struct {
 	node    Node
 	env     nodeview.Env
 	configs *configs
+	moves   *moves
 	link    Link // nil if there are no other nodes
 
 	wake chan struct{} // makes Run start the next exchange early
@@ -112,9 +115,10 @@ func New(n Node, o Options, env nodeview.Env) *Syncer {
 		p.link = o.Connect(p, env)
 	}
 	p.configs = newConfigs(o.Reloader, o.StateFolder, env, p.Wake)
+	p.moves = newMoves(o.LastMove, o.StateFolder, p.Wake)
 	p.Reloader.OnLocalChange(p.withdrawOffer)
 	p.Reloader.OnAutomaticRollback(func(ctx context.Context) { p.undoOnPartners(ctx, alsoReached) })
-	p.Shared = slices.Concat(o.Shared, []Shared{overrides{p}, p.configs})
+	p.Shared = slices.Concat(o.Shared, []Shared{overrides{p}, p.configs, p.moves})
 	p.exchanges = syncx.Rounds[[]api.Partnership]{Run: p.exchangeOnce, Start: env.Go}
 	p.last.Store(&outcome{})
 	return p

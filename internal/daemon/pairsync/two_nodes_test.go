@@ -100,6 +100,7 @@ func startNode(t *testing.T, name string) *testNode {
 		Connect:     func(api.Partner, nodeview.Env) Link { return n },
 		Keys:        func() ([]secret.Key, error) { return nil, nil },
 		Reloader:    reloader,
+		LastMove:    func() uint64 { return 0 },
 		StateFolder: state,
 	}
 	n.Syncer = New(n, options, env)

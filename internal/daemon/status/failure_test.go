@@ -26,7 +26,7 @@ func TestLastFailureComesFromTheEvents(t *testing.T) {
 	const died = "lvs1 started again after it had died"
 	master := journal.Event{Kind: journal.KindTransition, To: string(vrrpstate.Master)}
 	backup := journal.Event{Kind: journal.KindTransition, To: string(vrrpstate.Backup)}
-	start := journal.Event{Kind: journal.KindStart, At: noon, To: NodeStarted}
+	start := journal.Event{Kind: journal.KindStart, At: noon, To: journal.NodeStarted}
 	verdict := func(from, to api.PairState) journal.Event {
 		reason := "The pair is " + string(to) + "."
 		return journal.Event{Kind: journal.KindPair, At: noon, From: string(from), To: string(to), Reason: reason}
@@ -85,7 +85,7 @@ func TestAnOutageClaimsOnlyALengthThatWeKnow(t *testing.T) {
 	untimed.LastedMS = 0
 	rounded := recovery
 	rounded.LastedMS = 119_000
-	start := journal.Event{Kind: journal.KindStart, At: noon, To: NodeStarted}
+	start := journal.Event{Kind: journal.KindStart, At: noon, To: journal.NodeStarted}
 	upgrade := journal.Event{Kind: journal.KindStart, At: noon}
 	takeover := journal.Event{Kind: journal.KindTakeover, At: noon, Gained: true}
 	takeover.Move = &journal.Move{To: "lvs1", Cause: "x"}

@@ -181,7 +181,8 @@ func (r Report) streams() []Stream {
 }
 
 // MomentOf converts an event of a node's journal. The result news is false for events that add nothing to the timeline:
-// actions of operators, the drill itself, changes of the pair verdict, and the causes of takeovers.
+// actions of operators, the drill itself, changes of the pair verdict, the causes of takeovers, and crashes, whose time
+// isn't exact.
 func MomentOf(node string, e journal.Event) (m Moment, news bool) {
 	text := e.String()
 	if topic, rest := e.Words(); topic == string(e.Kind) && e.Subject != "" {
@@ -195,7 +196,8 @@ func MomentOf(node string, e journal.Event) (m Moment, news bool) {
 		Text:    text + ".",
 	}
 	switch e.Kind {
-	case journal.KindOperator, journal.KindPair, journal.KindDrill, journal.KindTakeover, journal.KindMove:
+	case journal.KindOperator, journal.KindPair, journal.KindDrill, journal.KindTakeover, journal.KindMove,
+		journal.KindCrash:
 		return m, false
 	case journal.KindTransition:
 		m.Kind = Role
