@@ -91,7 +91,7 @@ func (p *pair) saveAll(texts ...string) {
 
 // saveFolders saves the run and state directories of lvs1.
 func (p *pair) saveFolders() {
-	ofOtherPackages := []string{"run/sysctls.json", "run/drill.json", "state/partners.json"}
+	ofOtherPackages := []string{"run/sysctls.json", "run/drill.json", "state/partners.json", "state/moves.json"}
 	for _, pattern := range []string{"run/in-force", "*/*.json", "state/events.jsonl", "state/drills/*.json"} {
 		files, err := filepath.Glob(filepath.Join(p.lvs1.Disk, pattern))
 		testenv.Must(p, err)

@@ -8,10 +8,11 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
-// Entry is one incident, recovery or command, with everything that followed from it.
+// Entry is one move, incident, recovery or command, with everything that followed from it.
 type Entry struct {
 	Rows []*Row // oldest first
 	// cause is the class of the rows that the entry is about. It's effect until there is such a row.
@@ -26,18 +27,14 @@ const (
 	command               // someone asked for it
 	failure               // something broke
 	recovery              // something works again
+	move                  // VIPs moved, and not because of a failure
 )
 
-const (
-	// quietTime is the pause after which a row no longer belongs to the entry before it.
-	quietTime = 10 * time.Second
-	// commandLag is how long after its effects a command may be recorded. Most are recorded once they've finished.
-	commandLag = 2 * time.Second
-)
+// quietTime is the pause after which a row no longer belongs to the entry before it.
+const quietTime = 10 * time.Second
 
 // Values of Event.To. Stored events have them, so they can't change.
 const (
-	nodeStarted    = "started"
 	cloudTaken     = "taken"
 	splitBrainOver = "over"
 	firewallOpen   = "accepts adverts"
@@ -46,11 +43,10 @@ const (
 	drillUnjudged  = "not measured"
 )
 
-// Entries groups events, and returns the oldest entry first. Each event is in exactly one entry.
-func Entries(events []journal.Event) (entries []*Entry) {
-	events = slices.Clone(events)
-	slices.SortStableFunc(events, byTime)
-	rows := Rows(events)
+// Entries groups the events of the node here, and returns the oldest entry first. Each event is in exactly one entry.
+// The moves are those that Moves finds in the events of all nodes.
+func Entries(here api.OtherEvents, others []api.OtherEvents) (entries []*Entry) {
+	rows := rowsWithMoves(append([]api.OtherEvents{here}, others...))
 	lingers := make(map[string]*Entry) // by block: the entry in which its linger began
 	current := new(Entry)
 	for i := 0; i < len(rows); i++ {
@@ -60,7 +56,7 @@ func Entries(events []journal.Event) (entries []*Entry) {
 			continue
 		}
 		if !current.accepts(row) {
-			current = &Entry{Rows: current.releaseEffectsOf(row)}
+			current = new(Entry)
 			entries = append(entries, current)
 		}
 		current.cause = cmp.Or(current.cause, classOf(row))
@@ -76,7 +72,37 @@ func Entries(events []journal.Event) (entries []*Entry) {
 	return entries
 }
 
-func byTime(a, b journal.Event) int { return a.At.Compare(b.At) }
+// rowsWithMoves returns the rows of the first node, with one Combined row in place of those that belong to each move.
+func rowsWithMoves(nodes []api.OtherEvents) (rows []*Row) {
+	all := slicesx.Map(nodes, sortedRows)
+	moves := movesIn(nodes, all)
+	combined := make([]*Row, len(moves))
+	partOf := make(map[*Row]*Row)
+	for i, m := range moves {
+		combined[i] = &Row{Combined: &m, Failed: m.Kind == journal.MoveFailure, ended: m.At}
+		combined[i].Kind = journal.KindMove
+		combined[i].At = m.At
+		for _, r := range m.rows {
+			partOf[r] = combined[i]
+		}
+	}
+	for _, r := range all[0] {
+		c := partOf[r]
+		if c == nil {
+			rows = append(rows, r)
+			continue
+		}
+		if len(c.events) == 0 {
+			c.At = timex.Earlier(c.At, r.At) // so that its effects on this node follow it
+			rows = append(rows, c)
+		}
+		c.events = append(c.events, r.events...)
+	}
+	onlyElsewhere := func(c *Row) bool { return len(c.events) == 0 }
+	rows = append(rows, slicesx.Filter(combined, onlyElsewhere)...)
+	slices.SortStableFunc(rows, func(a, b *Row) int { return a.At.Compare(b.At) })
+	return rows
+}
 
 func (r *Row) is(kind journal.Kind, to ...string) bool {
 	return r.Kind == kind && slices.Contains(to, r.To)
@@ -95,6 +121,27 @@ func (r *Row) isMove() bool {
 	return changesHolder || r.Kind == journal.KindAnycast
 }
 
+func (r *Row) isCombined() bool { return r.Combined != nil }
+
+// isDeath reports whether the node or its director process died.
+func (r *Row) isDeath() bool {
+	return r.Kind == journal.KindCrash || r.is(journal.KindStart, journal.DirectorRestarted)
+}
+
+// IsFailure reports whether the row says that something broke.
+func (r *Row) IsFailure() bool {
+	return classOf(r) == failure || r.is(journal.KindDrill, drillFailed)
+}
+
+// concludes reports whether the row is the result of the command that a Combined row names as its cause.
+func (r *Row) concludes(moved *Row) bool {
+	if r.Kind != journal.KindOperator || !moved.isCombined() || len(moved.events) == 0 {
+		return false
+	}
+	request := moved.Combined.Request
+	return request.Command == r.Subject && request.By == r.By
+}
+
 func (r *Row) isDrillResult() bool {
 	return r.is(journal.KindDrill, drillPassed, drillFailed, drillUnjudged)
 }
@@ -102,23 +149,22 @@ func (r *Row) isDrillResult() bool {
 // classOf treats a kind that it doesn't know as a failure, so that the event isn't folded away.
 func classOf(r *Row) class {
 	switch {
-	case r.Failed:
+	case r.Failed, r.isDeath():
 		return failure
+	case r.isCombined():
+		return move
 	case r.is(journal.KindHealth, string(api.HealthUp)) && r.From == string(api.HealthUnknown): // a first result
 		return effect
 	case r.is(journal.KindHealth, string(api.HealthUp)), r.is(journal.KindPool, string(api.PoolOK)),
 		r.is(journal.KindSplitBrain, splitBrainOver), r.is(journal.KindFirewall, firewallOpen):
 		return recovery
-	case r.is(journal.KindStart, nodeStarted):
-		return command
 	case r.is(journal.KindLinger, journal.LingerBegan, journal.LingerEnded), r.is(journal.KindAddress, cloudTaken):
 		return effect
 	}
 	switch r.Kind {
-	case journal.KindOperator, journal.KindReload, journal.KindDrill, journal.KindStop:
+	case journal.KindOperator, journal.KindReload, journal.KindDrill, journal.KindStart, journal.KindStop:
 		return command
-	case journal.KindTransition, journal.KindMove, journal.KindAnycast, journal.KindPair, journal.KindIPVS,
-		journal.KindStart:
+	case journal.KindTransition, journal.KindMove, journal.KindAnycast, journal.KindPair, journal.KindIPVS:
 		return effect
 	case journal.KindNotify:
 		if r.Reason == "" { // it succeeded
@@ -145,55 +191,43 @@ func drillLength(rows []*Row) int {
 	return 0
 }
 
-// accepts reports whether a row continues the entry.
+// accepts reports whether a row continues the entry. A move never continues a command, because only the move itself can
+// say which command caused it.
 func (e *Entry) accepts(r *Row) bool {
-	if len(e.Rows) == 0 {
+	if len(e.Rows) == 0 || r.isDeath() {
 		return false
 	}
-	if r.At.Sub(e.Rows[len(e.Rows)-1].ended) > quietTime {
+	last := e.Rows[len(e.Rows)-1]
+	if r.At.Sub(last.ended) > quietTime {
 		return false
 	}
-	hasVerdict := slices.ContainsFunc(e.Rows, (*Row).isVerdict)
-	settled := hasVerdict || slices.ContainsFunc(e.Rows, (*Row).isDrillResult)
+	has := func(matches func(*Row) bool) bool { return slices.ContainsFunc(e.Rows, matches) }
+	hasVerdict := has((*Row).isVerdict)
+	settled := hasVerdict || has((*Row).isDrillResult)
 	movedBefore := func(before *Row) bool { return before.Subject == r.Subject && before.isMove() }
+	isOperator := func(before *Row) bool { return before.Kind == journal.KindOperator }
 	switch class := classOf(r); {
 	case r.isVerdict(): // a second verdict is news of its own, unless it's the first one after a drill
-		return !hasVerdict || e.Rows[len(e.Rows)-1].isDrillResult()
+		return !hasVerdict || last.isDrillResult()
 	case class == effect && !r.isRoleChange():
 		return true
-	case settled, r.isMove() && slices.ContainsFunc(e.Rows, movedBefore):
+	case has(r.concludes):
+		return !has(isOperator)
+	case settled, r.isMove() && has(movedBefore):
 		return false
+	case r.isCombined():
+		return r.Failed && e.cause == failure && !has((*Row).isCombined)
 	case class == effect:
 		return true
-	case class == command:
-		return e.cause == effect && e.firstEffectOf(r) == 0
-	case r.Failed: // a node that recovers can take over from one that's still broken
-		return e.cause != command
+	case class == command: // most are recorded once they've finished, as a reload is after it has changed the IPVS table
+		return e.cause == effect && !has((*Row).isRoleChange)
 	default:
 		return e.cause == effect || e.cause == class
 	}
 }
 
-// firstEffectOf returns the index from which the entry's last rows are the work of a command that was recorded later.
-func (e *Entry) firstEffectOf(r *Row) int {
-	i := len(e.Rows)
-	for i > 0 && classOf(r) == command {
-		before := e.Rows[i-1]
-		if classOf(before) != effect || before.isVerdict() || r.At.Sub(before.ended) > commandLag {
-			break
-		}
-		i--
-	}
-	return i
-}
-
-// releaseEffectsOf removes the rows that belong to a later command, and returns them.
-func (e *Entry) releaseEffectsOf(r *Row) []*Row {
-	i := e.firstEffectOf(r)
-	released := slices.Clone(e.Rows[i:])
-	e.Rows = e.Rows[:i]
-	return released
-}
+// HasMove reports whether VIPs moved.
+func (e *Entry) HasMove() bool { return slices.ContainsFunc(e.Rows, (*Row).isCombined) }
 
 // Events returns the raw events, oldest first.
 func (e *Entry) Events() (all []journal.Event) {
@@ -204,33 +238,28 @@ func (e *Entry) Events() (all []journal.Event) {
 	return all
 }
 
-// Summary returns the rows that tell the story: what happened, then the verdict that it led to.
+// Summary returns the rows that tell the story: what happened, each move, and then the verdict that it led to.
 func (e *Entry) Summary() []*Row {
-	var story []*Row
-	if result, isDrill := slicesx.Find(e.Rows, (*Row).isDrillResult); isDrill {
+	const mostCauses = 3
+	isCause := func(r *Row) bool {
+		return classOf(r) != effect && !r.isCombined() && !slices.ContainsFunc(e.Rows[:1], r.concludes)
+	}
+	story := slicesx.Filter(e.Rows, isCause)
+	story = story[:min(len(story), mostCauses)]
+	result, isDrill := slicesx.Find(e.Rows, (*Row).isDrillResult)
+	if isDrill {
 		story = []*Row{result}
-	} else {
-		story = e.causes()
+	}
+
+	if change, found := slicesx.Find(e.Rows, (*Row).isRoleChange); found && !isDrill && !e.HasMove() {
+		story = append(story, change)
+	}
+	story = append(story, slicesx.Filter(e.Rows, (*Row).isCombined)...)
+	if len(story) == 0 && !e.Rows[0].isVerdict() {
+		story = e.Rows[:1:1]
 	}
 	if verdicts := slicesx.Filter(e.Rows, (*Row).isVerdict); len(verdicts) > 0 {
 		story = append(story, verdicts[len(verdicts)-1])
 	}
-	if len(story) == 0 {
-		return e.Rows[:1]
-	}
 	return story
-}
-
-// causes returns the first few rows that the entry is about, and the role change that matters most.
-func (e *Entry) causes() []*Row {
-	const most = 3
-	causes := slicesx.Filter(e.Rows, func(r *Row) bool { return classOf(r) != effect && !r.Failed })
-	causes = causes[:min(len(causes), most)]
-	isTakeover := func(r *Row) bool { return r.Failed }
-	for _, matches := range []func(*Row) bool{isTakeover, (*Row).isMove, (*Row).isRoleChange} {
-		if r, found := slicesx.Find(e.Rows, matches); found {
-			return append(causes, r)
-		}
-	}
-	return causes
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -16,6 +18,29 @@ import (
 type Move struct {
 	At time.Time `json:"at"` // when the new master took over, or else when the old one gave up the role
 	journal.Move
+	rows []*Row // what the nodes have recorded about it
+}
+
+// Route returns the old and the new master.
+func (m Move) Route() string {
+	missing := "?"
+	if m.Kind == journal.MoveStart {
+		missing = "none"
+	}
+	return cmp.Or(m.From, missing) + " -> " + cmp.Or(m.To, missing)
+}
+
+// Why returns the virtual routers, and the command or else the cause that explains the move.
+func (m Move) Why() string {
+	text := safetext.List(m.Routers) + ": "
+	if m.Request.Command == "" {
+		return text + m.Cause
+	}
+	text += "haldir " + m.Request.String() + phrase.IfSet(", by %s", m.Request.By)
+	if m.Kind == journal.MoveFailure {
+		text += "; " + m.Cause
+	}
+	return text
 }
 
 // account is what one node has recorded about a move of one virtual router.
@@ -23,16 +48,29 @@ type account struct {
 	journal.Move // without Routers
 	at           time.Time
 	router       string
+	rows         []*Row
 	gained       bool // the node is the new master
 	failed       bool // it saw a failure, which a drill may have caused
 }
 
 // Moves returns the moves in the events of one or more nodes, oldest first. Virtual routers that moved together for the
 // same reason share one Move.
-func Moves(nodes []api.OtherEvents) []Move {
+func Moves(nodes []api.OtherEvents) []Move { return movesIn(nodes, slicesx.Map(nodes, sortedRows)) }
+
+// sortedRows returns the rows of a node's events in the order of their times.
+func sortedRows(n api.OtherEvents) []*Row {
+	events := slices.Clone(n.Events)
+	slices.SortStableFunc(events, byTime)
+	return Rows(events)
+}
+
+func byTime(a, b journal.Event) int { return a.At.Compare(b.At) }
+
+// movesIn is Moves for a caller that has the sortedRows of each node.
+func movesIn(nodes []api.OtherEvents, rows [][]*Row) []Move {
 	var accounts []account
-	for _, n := range nodes {
-		accounts = append(accounts, accountsOf(n)...)
+	for i, n := range nodes {
+		accounts = append(accounts, accountsOf(n.Node, rows[i])...)
 	}
 	slices.SortStableFunc(accounts, func(a, b account) int { return a.at.Compare(b.at) })
 
@@ -81,11 +119,9 @@ func drillAuthor(nodes []api.OtherEvents, name string, at time.Time) (by string)
 }
 
 // accountsOf returns an account for each time that a node gained or lost a virtual router.
-func accountsOf(n api.OtherEvents) (accounts []account) {
-	events := slices.Clone(n.Events)
-	slices.SortStableFunc(events, byTime)
-	for _, row := range Rows(events) {
-		a := account{at: row.At, failed: row.Failed}
+func accountsOf(node string, rows []*Row) (accounts []account) {
+	for _, row := range rows {
+		a := account{at: row.At, failed: row.Failed, rows: []*Row{row}}
 		routers := row.unexplained
 		if row.Kind == journal.KindTransition {
 			routers = []string{row.Subject}
@@ -97,10 +133,10 @@ func accountsOf(n api.OtherEvents) (accounts []account) {
 			a.gained = row.Gained
 		case row.Kind == journal.KindTransition && row.isMove() && !vrrp.Reason(row.Reason).Resumes():
 			// The node died before it could record the move, or it ran a release that only recorded the transition.
-			a.Move = journal.Move{From: n.Node, Kind: journal.MoveUnknown, Cause: row.Reason}
+			a.Move = journal.Move{From: node, Kind: journal.MoveUnknown, Cause: row.Reason}
 			a.gained = vrrpstate.State(row.To).Holds()
 			if a.gained {
-				a.From, a.To = "", n.Node
+				a.From, a.To = "", node
 			}
 		default:
 			continue
@@ -141,6 +177,7 @@ func (a account) with(b account) account {
 	gain, loss := gainAndLoss(a, b)
 	both := gain
 	both.From = loss.From
+	both.rows = slices.Concat(a.rows, b.rows)
 	explainsMore := gain.Kind == journal.MoveUnknown && loss.Kind != journal.MoveUnknown
 	if loss.failed || explainsMore {
 		both.Kind = loss.Kind
@@ -177,6 +214,10 @@ func groupRouters(accounts []account) (moves []Move) {
 		}
 		ofRouter[a.router] = i
 		moves[i].Routers = append(moves[i].Routers, a.router)
+		moves[i].rows = append(moves[i].rows, a.rows...)
+	}
+	for _, m := range moves {
+		slices.Sort(m.Routers) // they move in no particular order
 	}
 	return moves
 }

@@ -1,9 +1,10 @@
-// Package timeline turns the journal's events into something a person can follow. Rows joins the events of each move,
-// for haldir events. Entries builds on that for the status page, and groups the rows by incident or command. Moves
-// combines what several nodes have recorded about each move.
+// Package timeline turns the journal's events into something a person can follow, for haldir events and the status
+// page. Rows joins the events of each move on one node, and Moves combines what several nodes have recorded about it.
+// Entries groups a node's rows and those moves by incident or command.
 package timeline
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -16,7 +17,9 @@ import (
 type Row struct {
 	journal.Event // its Move and Gained also cover a transition, once a later event has explained it
 	// Failed is set if Move was a takeover after a failure, even if a drill caused that failure.
-	Failed      bool
+	Failed bool
+	// Combined is set if the row stands for a whole move, as Moves reports it. Only Entries returns such rows.
+	Combined    *Move
 	ended       time.Time       // the time of its last transition
 	events      []journal.Event // the events that the row stands for
 	unexplained []string        // for a takeover or a move, its routers that have no row for their transition
@@ -82,8 +85,24 @@ func (r *Row) explain(latest map[string]*Row) bool {
 	return true
 }
 
-// Effect describes which node took over in the row's Move.
-func (r *Row) Effect() string {
+// Describe returns the row's topic, which for a transition is the new role, and the rest of its text.
+func (r *Row) Describe() (topic, text string) {
+	if m := r.Combined; m != nil {
+		return m.Route(), m.Why()
+	}
+	topic, text = r.Words()
+	if r.Kind == journal.KindTransition {
+		topic = "-> " + cmp.Or(r.Role, r.To)
+		text = r.Subject + ": " + r.Reason + phrase.InParentheses(r.Detail)
+	}
+	if r.Failed {
+		text = fmt.Sprintf("%s: %s, so %s", r.Subject, r.cause(), r.effect())
+	}
+	return topic, text
+}
+
+// effect describes which node took over in the row's Move.
+func (r *Row) effect() string {
 	switch {
 	case r.Gained:
 		return "this node took over"
@@ -93,8 +112,8 @@ func (r *Row) Effect() string {
 	return r.Move.To + " took over"
 }
 
-// Cause describes why the row's Move happened, and names the drill if it was part of one.
-func (r *Row) Cause() string {
+// cause describes why the row's Move happened, and names the drill if it was part of one.
+func (r *Row) cause() string {
 	if r.Move.Kind == journal.MoveDrill {
 		return r.Move.Request.String() + ": " + r.Move.Cause
 	}

@@ -17,11 +17,15 @@ import (
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
-// Node answers the requests that change nothing. api.Backend describes the methods.
+// Node answers the requests that change nothing. api.Backend describes the first three methods.
 type Node interface {
 	Status(ctx context.Context) (api.Status, error)
 	Events(ctx context.Context, request api.EventsRequest) (api.EventsResult, error)
 	Checks(ctx context.Context, real string) (api.ChecksReport, error)
+	// NewestEvent returns the ID of this node's newest event.
+	NewestEvent() uint64
+	// MovesOfPartners returns the other nodes' recent events about moves, without asking those nodes.
+	MovesOfPartners() []api.OtherEvents
 }
 
 // maxReads is how many requests may read the kernel and the other processes at the same time.
@@ -60,20 +64,16 @@ func Handler(node Node) http.Handler {
 		return report, err
 	}
 	page := func(r *http.Request) (view, error) {
-		request, err := api.ParseEventsRequest(r.URL.Query())
-		if err != nil {
-			return view{}, err
-		}
 		s, err := status(r)
 		if err != nil {
 			return view{}, err
 		}
-		return readView(r.Context(), node, s, request.After)
+		return readView(r.Context(), node, s, r.FormValue("have"))
 	}
 
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", servePage)
-	mux.HandleFunc("GET /page.json", read(slots, refuseIfBusy, page, sendJSON))
+	mux.HandleFunc("GET /page.json", read(slots, refuseIfBusy, page, sendView))
 	mux.HandleFunc("GET /metrics", read(slots, refuseIfBusy, status, sendMetrics))
 	mux.HandleFunc("GET /status", read(slots, refuseIfBusy, status, sendJSON))
 	mux.HandleFunc("GET /events", read(slots, refuseIfBusy, events, sendJSON))
@@ -104,7 +104,7 @@ func read[T any](
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !slots.TryAcquire(1) {
 			if policy == refuseIfBusy {
-				http.Error(w, "too many requests at the same time", http.StatusServiceUnavailable)
+				refuse(w, "too many requests at the same time", http.StatusServiceUnavailable)
 				return
 			}
 			if err := slots.Acquire(r.Context(), 1); err != nil {
@@ -115,13 +115,26 @@ func read[T any](
 		slots.Release(1) // release the slot before answering: a client that does not read must not block others
 		switch {
 		case errors.Is(err, api.ErrInvalid):
-			http.Error(w, err.Error(), http.StatusBadRequest)
+			refuse(w, err.Error(), http.StatusBadRequest)
 		case err != nil:
-			http.Error(w, err.Error(), http.StatusInternalServerError)
+			refuse(w, err.Error(), http.StatusInternalServerError)
 		default:
 			answer(w, r, result)
 		}
 	}
+}
+
+// refuse answers with an error. The header lets page.js tell it from the error page of a reverse proxy.
+func refuse(w http.ResponseWriter, reason string, status int) {
+	w.Header().Set("Haldir-Error", "true")
+	http.Error(w, reason, status)
+}
+
+// sendView ends the connection after the answer. A page that's open through a VIP would otherwise stay with the old
+// master after a handover, and keep that node lingering.
+func sendView(w http.ResponseWriter, r *http.Request, v view) {
+	w.Header().Set("Connection", "close")
+	sendJSON(w, r, v)
 }
 
 func sendMetrics(w http.ResponseWriter, _ *http.Request, s api.Status) {
@@ -138,7 +151,7 @@ func sendJSON[T any](w http.ResponseWriter, _ *http.Request, result T) {
 func send(w http.ResponseWriter, contentType string, encode func(*bytes.Buffer) error) {
 	var body bytes.Buffer
 	if err := encode(&body); err != nil {
-		http.Error(w, err.Error(), http.StatusInternalServerError)
+		refuse(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", contentType)

@@ -26,12 +26,18 @@ type node struct {
 	status func(context.Context) (api.Status, error)
 	events func(api.EventsRequest) api.EventsResult
 	checks func(real string) (api.ChecksReport, error)
+	others []api.OtherEvents
 }
 
 func (n node) Status(ctx context.Context) (api.Status, error) { return n.status(ctx) }
 func (n node) Events(_ context.Context, r api.EventsRequest) (api.EventsResult, error) {
 	return n.events(r), nil
 }
+func (n node) NewestEvent() uint64 {
+	events := n.events(api.EventsRequest{}).Events
+	return events[len(events)-1].ID
+}
+func (n node) MovesOfPartners() []api.OtherEvents { return n.others }
 func (n node) Checks(_ context.Context, real string) (api.ChecksReport, error) {
 	return n.checks(real)
 }

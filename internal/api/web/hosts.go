@@ -30,6 +30,6 @@ func OnlyFor(names func() []string, next http.Handler) http.Handler {
 		}
 		reason := "this page answers only to an IP address, localhost and the name of its node" +
 			phrase.Remedy("add other names to hosts in [api]")
-		http.Error(w, reason, http.StatusMisdirectedRequest)
+		refuse(w, reason, http.StatusMisdirectedRequest)
 	})
 }

@@ -3,14 +3,10 @@ package web
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/condition"
-	"github.com/haldir-lb/haldir/internal/api/journal"
-	"github.com/haldir-lb/haldir/internal/api/timeline"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -19,13 +15,14 @@ import (
 type view struct {
 	Status  api.Status   `json:"status"`
 	Title   string       `json:"title"`   // of the verdict's state
+	Verdict []string     `json:"verdict"` // its lines
 	Routers [][]row      `json:"routers"` // the nodes of each of Status.Routers
 	Anycast []row        `json:"anycast"` // one for each of Status.Anycast
 	Failure *api.Failure `json:"failure,omitempty"`
 	// Problems holds Status.Problems that the verdict doesn't repeat, and Status.Unknown.
 	Problems []problem `json:"problems"`
-	// History is left out if the page already has the newest event.
-	History *history `json:"history,omitempty"`
+	// History is left out if the page already has that version.
+	History *history `json:"timeline,omitempty"`
 }
 
 // problem is a problem with its remedy set apart.
@@ -54,26 +51,14 @@ type row struct {
 	Why   string        `json:"why,omitempty"`
 }
 
-// history is the event list, newest first.
-type history struct {
-	Newest  uint64  `json:"newest,string"` // the ID of the newest event
-	Entries []entry `json:"entries"`
-}
-
-type entry struct {
-	Summary []journal.Event `json:"summary"`
-	Events  []journal.Event `json:"events"`
-}
-
-const (
-	historyTime = 24 * time.Hour
-	mostEvents  = 1000
-)
-
-// readView builds the view for a page whose newest event has the ID after.
-func readView(ctx context.Context, node Node, s api.Status, after uint64) (view, error) {
+// readView builds the view for a page whose history has the version have.
+func readView(ctx context.Context, node Node, s api.Status, have string) (view, error) {
 	v := view{Status: s, Anycast: slicesx.Map(condition.OfAnycast(s), rowOf), Failure: condition.PastFailure(s)}
 	v.Title = s.Pair.State.Title()
+	if condition.Warns(s) {
+		v.Title = "Warning"
+	}
+	v.Verdict = condition.Verdict(s)
 	v.Problems = problemsOf(s)
 	for _, nodes := range condition.OfRouters(s) {
 		v.Routers = append(v.Routers, slicesx.Map(nodes, func(n condition.Node) row {
@@ -83,16 +68,8 @@ func readView(ctx context.Context, node Node, s api.Status, after uint64) (view,
 		}))
 	}
 
-	request := api.EventsRequest{After: after, Since: s.At.Add(-historyTime)}
-	result, err := node.Events(ctx, request)
-	if after != 0 && err == nil {
-		if len(result.Events) == 0 {
-			return v, nil
-		}
-		request.After = 0 // a new event can regroup earlier ones
-		result, err = node.Events(ctx, request)
-	}
-	v.History = historyOf(result.Events)
+	var err error
+	v.History, err = readHistory(ctx, node, s, have)
 	return v, err
 }
 
@@ -107,30 +84,4 @@ func rowOf(c condition.Condition) row {
 		r.Class = "good"
 	}
 	return r
-}
-
-func historyOf(events []journal.Event) *history {
-	h := &history{Entries: []entry{}}
-	if len(events) > 0 {
-		h.Newest = events[len(events)-1].ID
-	}
-	events = events[max(0, len(events)-mostEvents):]
-	for _, e := range slices.Backward(timeline.Entries(events)) {
-		h.Entries = append(h.Entries, entry{Summary: slicesx.Map(e.Summary(), eventOf), Events: e.Events()})
-	}
-	return h
-}
-
-// eventOf returns a row as a single event. A move that a failure caused becomes a takeover with that cause.
-func eventOf(r *timeline.Row) journal.Event {
-	if !r.Failed {
-		return r.Event
-	}
-	return journal.Event{
-		At:      r.At,
-		Kind:    journal.KindTakeover,
-		Subject: safetext.List(r.Move.Routers),
-		To:      r.Effect(),
-		Reason:  r.Cause(),
-	}
 }

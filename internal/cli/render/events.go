@@ -1,7 +1,6 @@
 package render
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,7 +10,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/api/timeline"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
 )
 
 // EventTable formats events for a terminal, with a heading for each day. The zero value is an empty table.
@@ -40,7 +38,7 @@ func (t *EventTable) Add(nodes []api.OtherEvents, width int, p Paint) string {
 
 	var b strings.Builder
 	for _, row := range rows {
-		topic, text := eventCells(row.Row)
+		topic, text := row.Describe()
 		cells := paintTopic(row.Row, topic, p) + padding(topic, topicWidth)
 		if len(nodes) > 1 {
 			cells = row.node + padding(row.node, nodeWidth) + "  " + cells
@@ -54,18 +52,18 @@ func (t *EventTable) Add(nodes []api.OtherEvents, width int, p Paint) string {
 func (t *EventTable) AddMoves(moves []timeline.Move, width int, p Paint) string {
 	routeWidth, kindWidth := 0, 0
 	for _, m := range moves {
-		routeWidth = max(routeWidth, widthOf(routeOf(m)))
+		routeWidth = max(routeWidth, widthOf(m.Route()))
 		kindWidth = max(kindWidth, len(m.Kind))
 	}
 	var b strings.Builder
 	for _, m := range moves {
-		route, kind := routeOf(m), string(m.Kind)
+		route, kind := m.Route(), string(m.Kind)
 		painted := kind
 		if m.Kind == journal.MoveFailure {
 			painted = p.bad(kind)
 		}
 		cells := p.head(route) + padding(route, routeWidth) + "  " + painted + padding(kind, kindWidth)
-		t.write(&b, m.At, cells, whyMoved(m), width, p)
+		t.write(&b, m.At, cells, m.Why(), width, p)
 	}
 	return b.String()
 }
@@ -87,47 +85,12 @@ func (t *EventTable) write(b *strings.Builder, at time.Time, cells, text string,
 func padding(text string, width int) string { return strings.Repeat(" ", max(0, width-widthOf(text))) }
 
 // Move formats a move as one line, without the time.
-func Move(m timeline.Move) string { return fmt.Sprintf("%s  %s  %s", routeOf(m), m.Kind, whyMoved(m)) }
-
-// routeOf returns the old and the new master of a move.
-func routeOf(m timeline.Move) string {
-	missing := "?"
-	if m.Kind == journal.MoveStart {
-		missing = "none"
-	}
-	return cmp.Or(m.From, missing) + " -> " + cmp.Or(m.To, missing)
-}
-
-// whyMoved returns the virtual routers of a move, and the command or else the cause that explains it.
-func whyMoved(m timeline.Move) string {
-	text := safetext.List(m.Routers) + ": "
-	if m.Request.Command == "" {
-		return text + m.Cause
-	}
-	text += "haldir " + m.Request.String() + phrase.IfSet(", by %s", m.Request.By)
-	if m.Kind == journal.MoveFailure {
-		text += "; " + m.Cause
-	}
-	return text
-}
-
-// eventCells returns the columns that follow the time. The topic of a transition is the new role.
-func eventCells(r *timeline.Row) (topic, text string) {
-	topic, text = r.Words()
-	if r.Kind == journal.KindTransition {
-		topic = "-> " + cmp.Or(r.Role, r.To)
-		text = r.Subject + ": " + r.Reason + phrase.InParentheses(r.Detail)
-	}
-	if r.Failed {
-		text = fmt.Sprintf("%s: %s, so %s", r.Subject, r.Cause(), r.Effect())
-	}
-	return topic, text
-}
+func Move(m timeline.Move) string { return fmt.Sprintf("%s  %s  %s", m.Route(), m.Kind, m.Why()) }
 
 // paintTopic returns the topic in a color that makes moves and failures easy to find.
 func paintTopic(r *timeline.Row, topic string, p Paint) string {
 	switch {
-	case r.Failed:
+	case r.Failed, r.Kind == journal.KindCrash:
 		return p.bad(topic)
 	case r.Kind == journal.KindTransition:
 		return p.head(topic)

@@ -81,17 +81,9 @@ func Verdict(s api.Status, width int) string { return verdictText(s, Paint{Width
 // verdictText shows the verdict on the pair, then the problems.
 func verdictText(s api.Status, p Paint) string {
 	b := new(strings.Builder)
-	hasProblems := len(s.Problems) > 0 || len(s.Unknown) > 0
 	state := s.Pair.State
-	warns := s.Pair.Well() && hasProblems
-	lines := s.Pair.Lines
-	if warns && s.Pair.WarningLines != nil { // "OK" would contradict the exit status
-		lines = s.Pair.WarningLines
-	}
-	for i, line := range lines {
-		if warns && i == 0 {
-			line += " But " + whyWarning(s) + "."
-		}
+	warns := condition.Warns(s)
+	for i, line := range condition.Verdict(s) {
 		switch {
 		case warns, state == api.PairUnknown, state == api.PairWithdrawn:
 			line = p.warning(line)

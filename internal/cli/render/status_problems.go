@@ -2,7 +2,6 @@ package render
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/api"
@@ -12,54 +11,6 @@ import (
 
 // problemsShown is how many problems a terminal gets. More would push the verdict off the screen.
 const problemsShown = 8
-
-// whyWarning returns the reason for a warning about a pair whose verdict is OK.
-func whyWarning(s api.Status) string {
-	all := make(map[netip.AddrPort]bool)
-	down := make(map[netip.AddrPort]bool)
-	portless := portlessServers(s.Services)
-	for _, service := range s.Services {
-		for _, r := range service.Real {
-			server := r.Address
-			if portless[server] {
-				server = netip.AddrPortFrom(server.Addr(), 0)
-			}
-			all[server] = true
-			if r.UnexpectedlyDown() {
-				down[server] = true
-			}
-		}
-	}
-	problems := len(s.Problems) + len(s.Unknown)
-	switch {
-	case slices.ContainsFunc(s.Routers, func(r api.RouterStatus) bool { return r.Flapping }):
-		return "a VIP is flapping"
-	case len(down) == 1 && len(all) > 1:
-		return fmt.Sprintf("1 of %d real servers is down", len(all))
-	case len(down) > 1:
-		return fmt.Sprintf("%d of %d real servers are down", len(down), len(all))
-	case s.Config.Until != nil:
-		return "the last change is not confirmed"
-	case problems > 1:
-		return "see the problems below"
-	}
-	return "see the problem below"
-}
-
-// portlessServers returns the real servers that a service reaches on its own port. The status lists such a server once
-// for each port that clients use, so its port doesn't tell it apart from others.
-func portlessServers(services []api.ServiceStatus) map[netip.AddrPort]bool {
-	portless := make(map[netip.AddrPort]bool)
-	for _, service := range services {
-		listen, err := netip.ParseAddrPort(service.Listen)
-		for _, r := range service.Real {
-			if err == nil && listen.Port() == r.Address.Port() {
-				portless[r.Address] = true
-			}
-		}
-	}
-	return portless
-}
 
 // downServer is a real server that is down.
 type downServer struct {

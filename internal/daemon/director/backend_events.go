@@ -115,3 +115,11 @@ func (b backend) NoteDrill(ctx context.Context, note api.DrillNote) (api.DrillNo
 	_ = d.journal.Wait(ctx) // the status reports a stuck disk
 	return note, err
 }
+
+// NewestEvent implements web.Node.
+func (b backend) NewestEvent() uint64 {
+	return b.d.journal.Newest(func(journal.Event) bool { return true })
+}
+
+// MovesOfPartners implements web.Node.
+func (b backend) MovesOfPartners() []api.OtherEvents { return b.d.pairSync.MovesOfPartners() }

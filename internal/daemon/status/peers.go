@@ -51,6 +51,11 @@ func (v *View) director(p peermsg.Peer) api.DirectorStatus {
 		Reason:      p.Reason,
 		Unserved:    p.Unserved,
 	}
+	for _, o := range v.Records {
+		if p.Maintenance && o.Followed() && o.Real == p.Node {
+			out.Until = o.Until
+		}
+	}
 	sameNode := func(r api.Partnership) bool { return r.Node == p.Node }
 	if i := slices.IndexFunc(v.Partners, sameNode); i >= 0 {
 		out.Sharing = &v.Partners[i]
