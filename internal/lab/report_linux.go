@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/drill/ledger"
 	"github.com/haldir-lb/haldir/internal/drill/report"
 	"github.com/haldir-lb/haldir/internal/drill/wire"
 	"github.com/haldir-lb/haldir/internal/lab/traffic"
@@ -22,7 +23,7 @@ type recorder struct {
 	cluster    *Cluster
 	report     report.Report
 	steps      []Step                    // the steps so far
-	pictures   map[string]report.Picture // the good and bad requests of each tick, by stream
+	ticks      map[string][]traffic.Tick // by stream
 	onlyStream string                    // the one stream that the report is about; empty means all
 	// stopListening ends the capture and returns the events on the segment. It is nil if no report was requested.
 	stopListening func() ([]report.Moment, error)
@@ -33,7 +34,7 @@ type recorder struct {
 // record starts to listen on the segment of the directors, if a report is requested. It listens on the
 // switch, which receives only broadcasts and multicasts: capturing the requests would slow down the machine.
 func (c *Cluster) record(wanted bool) (*recorder, error) {
-	r := &recorder{cluster: c, pictures: make(map[string]report.Picture)}
+	r := &recorder{cluster: c, ticks: make(map[string][]traffic.Tick)}
 	if !wanted {
 		return r, nil
 	}
@@ -94,7 +95,9 @@ func (r *recorder) stop() {
 func (c *Cluster) states(ctx context.Context) []report.State {
 	var all []report.State
 	for _, n := range c.Nodes(KindDirector) {
-		if s, err := n.Status(ctx); err != nil {
+		if !n.Running() {
+			all = append(all, report.State{Node: n.Name, Verdict: "haldir isn't running."})
+		} else if s, err := n.Status(ctx); err != nil {
 			all = append(all, report.State{Node: n.Name, Verdict: err.Error()})
 		} else {
 			all = append(all, report.StateOf(s))
@@ -104,15 +107,25 @@ func (c *Cluster) states(ctx context.Context) []report.State {
 }
 
 // tick records the requests of a tenth of a second.
-func (r *recorder) tick(t traffic.Tick) {
-	p := r.pictures[t.Stream]
-	failed := t.Sent - t.Good()
-	r.pictures[t.Stream] = report.Picture{
-		From: cmp.Or(p.From, t.At),
-		Step: 100, // milliseconds
-		Good: append(p.Good, t.Good()),
-		Bad:  append(p.Bad, failed),
+func (r *recorder) tick(t traffic.Tick) { r.ticks[t.Stream] = append(r.ticks[t.Stream], t) }
+
+// picture counts the good and bad requests of each tick. A tick is reported before the timeout of its requests, so one
+// that had no answer yet only counts as bad if it was sent during one of the troubles.
+func picture(ticks []traffic.Tick, troubles []report.Trouble) report.Picture {
+	p := report.Picture{Step: api.MillisecondsOf(ledger.TickLength)}
+	for _, t := range ticks {
+		bad := t.Failed
+		overlaps := func(trouble report.Trouble) bool {
+			return t.At.Add(ledger.TickLength).After(trouble.From) && !t.At.After(trouble.From.Add(trouble.For.Duration()))
+		}
+		if slices.ContainsFunc(troubles, overlaps) {
+			bad = t.Sent - t.Good()
+		}
+		p.From = cmp.Or(p.From, t.At)
+		p.Good = append(p.Good, t.Sent-bad)
+		p.Bad = append(p.Bad, bad)
 	}
+	return p
 }
 
 // step records the next step. The argument timers is the outage that the timers cause. The step passes if it exceeds
@@ -139,7 +152,17 @@ const recoveryTimeout = 10 * time.Second
 // finish compares the client's outages with the timers. It repairs what the steps have left broken, because
 // the report also says whether the pair has recovered.
 func (r *recorder) finish(ctx context.Context, reports []traffic.Report) (report.Report, error) {
-	for _, s := range unrepaired(r.steps) {
+	left := unrepaired(r.steps)
+	if len(left) > 0 {
+		r.report.Unrepaired = r.cluster.states(ctx)
+	}
+	for _, s := range left {
+		r.report.Timeline = append(r.report.Timeline, report.Moment{
+			At:   time.Now(),
+			Node: cmp.Or(s.Node, "the lab"),
+			Kind: report.Restored,
+			Text: fmt.Sprintf("The steps are over, so the lab repairs the pair: %s.", s),
+		})
 		if err := r.cluster.Perform(ctx, s); err != nil {
 			return r.report, fmt.Errorf("%s at the end: %w", s, err)
 		}
@@ -259,7 +282,6 @@ func (r *recorder) stream(cfg traffic.StreamConfig, reports []traffic.Report) re
 		Address:  cfg.Target.String(),
 		Protocol: cfg.Protocol,
 		Rate:     cfg.Rate,
-		Picture:  r.pictures[cfg.Name()],
 	}
 	for _, phase := range reports {
 		if phase.Stream != cfg.Name() || phase.Sent == 0 {
@@ -272,5 +294,6 @@ func (r *recorder) stream(cfg traffic.StreamConfig, reports []traffic.Report) re
 			out.Add(phase)
 		}
 	}
+	out.Picture = picture(r.ticks[cfg.Name()], out.Troubles)
 	return out
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/drill/report"
+	"github.com/haldir-lb/haldir/internal/lab/traffic"
 )
 
 func TestAllowedFollowsFromTheTimers(t *testing.T) {
@@ -75,5 +76,15 @@ func TestUnrepairedFaults(t *testing.T) {
 		if got := unrepaired(test.steps); !slices.Equal(got, test.want) {
 			t.Errorf("%v leave %v, want %v", test.steps, got, test.want)
 		}
+	}
+}
+
+func TestLateAnswersAreNotDrawnAsFailures(t *testing.T) {
+	at := func(milliseconds int64) time.Time { return time.UnixMilli(milliseconds) }
+	half := map[string]int{"d1": 50}
+	ticks := []traffic.Tick{{At: at(0), Sent: 100, Answered: half}, {At: at(100), Sent: 100, Answered: half}}
+	p := picture(ticks, []report.Trouble{{From: at(150), For: 50}})
+	if !slices.Equal(p.Good, []int{100, 50}) || !slices.Equal(p.Bad, []int{0, 50}) {
+		t.Errorf("%v are good and %v bad, want failures only during the outage", p.Good, p.Bad)
 	}
 }

@@ -233,6 +233,10 @@ func (c Clients) Moments() []Moment {
 				Subject: s.Address,
 				Text:    fmt.Sprintf("Requests to %s start to fail.", s.Address),
 			})
+			after := Duration(t.Outage)
+			if t.partial() {
+				after = "a partial outage of " + Duration(t.For)
+			}
 			if !t.Open {
 				all = append(all, Moment{
 					At:      t.end(),
@@ -240,7 +244,7 @@ func (c Clients) Moments() []Moment {
 					Kind:    Request,
 					Subject: s.Address,
 					Text: fmt.Sprintf("Requests to %s are answered again, after %s and %s.",
-						s.Address, Duration(t.Outage), count(t.Lost, "failure")),
+						s.Address, after, count(t.Lost, "failure")),
 				})
 			}
 		}

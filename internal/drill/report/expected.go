@@ -1,6 +1,7 @@
 package report
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/api"
@@ -28,11 +29,18 @@ func (r Report) outageText() string {
 
 // text describes how long the outage lasted; see Report.outageText.
 func (t Trouble) text() string {
+	gap := "at most " + Duration(t.Outage)
 	if t.Open {
-		return "at least " + Duration(t.AtLeast)
+		gap = "at least " + Duration(t.AtLeast)
 	}
-	return "at most " + Duration(t.Outage)
+	if !t.partial() {
+		return gap
+	}
+	return fmt.Sprintf("%s, partial (%s without any answer)", Duration(t.For), gap)
 }
+
+// partial reports whether some requests were still answered, as when one of several real servers has died.
+func (t Trouble) partial() bool { return t.For > t.Outage }
 
 // whyOutage returns why the outage was expected, or "" if there was none or the plan doesn't explain it. Passing isn't
 // enough, because an operator can raise the budget far above what the timers predict.

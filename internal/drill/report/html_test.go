@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"encoding/xml"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -133,6 +135,64 @@ func TestPageOfALabHasAllParts(t *testing.T) {
 		t.Error("the page calls a lab a drill")
 	}
 	checkBalanced(t, text)
+}
+
+func pageOf(t *testing.T, r Report) string {
+	t.Helper()
+	var page strings.Builder
+	if err := r.HTML(&page); err != nil {
+		t.Fatal(err)
+	}
+	return strings.ReplaceAll(page.String(), nonBreakingSpace, " ")
+}
+
+func TestPartialOutageHasOneLengthEverywhere(t *testing.T) {
+	r := sample()
+	trouble := &r.Clients.Streams[0].Troubles[0]
+	trouble.For, trouble.Outage = 1280, 40
+	r.Timeline = r.Clients.Moments()
+	page := pageOf(t, r)
+	for _, want := range []string{
+		">1280 ms, partial</text>", "after a partial outage of 1280 ms", "<dd>1280 ms, partial (at most 40 ms without",
+	} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page lacks %q", want)
+		}
+	}
+}
+
+func TestRepairedPairShowsWhatTheLastStepLeft(t *testing.T) {
+	r := sample()
+	r.Unrepaired = []State{{Node: "d2", Verdict: "Not redundant."}}
+	page := pageOf(t, r)
+	if !strings.Contains(page, `<dt>After</dt><dd class="bad-text">d2: Not redundant.`) || strings.Count(page, "<dt>After<") != 1 {
+		t.Error("the state after the last step isn't the only one called After")
+	}
+}
+
+func TestDelayedSenderDoesNotLookLikeAnOutage(t *testing.T) {
+	r := samples()["spotless"]
+	p := r.Clients.Streams[0].Picture
+	fault := int(r.Fault.At.Sub(p.From) / p.Step.Duration())
+	copy(p.Good[fault:], []int{3, 0, 0, 37})
+	r.Timeline = []Moment{{At: r.Fault.At.Add(4 * time.Second), Kind: Other}} // it widens the close-up
+	r.Clients.Streams[0].Picture.Good = p.Good[:fault+50]
+	if _, to, _ := r.closeUp(r.Fault.At, time.Time{}); to.After(r.Fault.At.Add(time.Second)) {
+		t.Errorf("the close-up goes on until %v, long after the last request", to)
+	}
+	pictures := r.pictures()
+	for _, s := range pictures[0].Drawings[0].Shapes {
+		if s.Class == "good" && math.Abs(s.H-closeUpHeight) > 0.01 {
+			t.Errorf("a column without a loss isn't full: %+v", s)
+		}
+	}
+	if got, want := pictures[0].Legend(), []symbol{symbols[0], symbols[2]}; !slices.Equal(got, want) {
+		t.Errorf("the legend is %v, want %v", got, want)
+	}
+	page := pageOf(t, r)
+	if strings.Count(page, `<ul class="key">`) != len(pictures) || strings.Count(page, ">100%</text>") != len(pictures)*len(sizes) {
+		t.Error("a picture lacks its legend or its axis")
+	}
 }
 
 // checkBalanced checks that the page closes all its elements.

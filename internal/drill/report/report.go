@@ -9,6 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 )
 
@@ -42,6 +43,8 @@ type Report struct {
 	// Before and After are the state of each node.
 	Before []State `json:"before"`
 	After  []State `json:"after"`
+	// Unrepaired is the state after a lab's last step, if the lab then had something to repair. After follows that.
+	Unrepaired []State `json:"-"`
 	// Clients holds the measurements of the probe, if there was one.
 	Clients *Clients `json:"clients,omitempty"`
 	// Timeline lists the events of all machines, in order.
@@ -103,7 +106,8 @@ type State struct {
 
 // StateOf returns the state of the pair according to the node with this status.
 func StateOf(s api.Status) State {
-	return State{Node: s.Node, Well: s.Pair.Well(), Verdict: s.Pair.Text, Problems: s.Problems}
+	problems := slicesx.Filter(s.Problems, func(text string) bool { return text != s.Pair.Text })
+	return State{Node: s.Node, Well: s.Pair.Well(), Verdict: s.Pair.Text, Problems: problems}
 }
 
 // Kind is the kind of a moment.
