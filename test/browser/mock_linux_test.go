@@ -1,21 +1,21 @@
-package web
+package browser
 
 import (
 	"context"
 	"errors"
-	"math"
+	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"net/netip"
-	"os"
-	"os/exec"
-	"regexp"
+	"slices"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/api/web"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -66,103 +66,125 @@ func troubledStatus(now time.Time) api.Status {
 	}
 }
 
-// TestPageInABrowser compares the page with what the daemon reports, while it answers and after it has died.
-func TestPageInABrowser(t *testing.T) {
+// mock is a node behind a reverse proxy. Its clock advances by a second with each request.
+type mock struct {
+	web.Node
+	mu     sync.Mutex
+	status api.Status
+	events []journal.Event
+	err    error            // what haldir answers instead of the status
+	proxy  http.HandlerFunc // if set, it answers instead of haldir
+}
+
+func (m *mock) change(f func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f()
+}
+
+// add records events, so far apart that each is an entry of its own.
+func (m *mock) add(events ...journal.Event) {
+	m.change(func() {
+		for _, e := range events {
+			e.ID = uint64(len(m.events) + 1)
+			e.At = m.status.At.Add(-23*time.Hour + time.Duration(e.ID)*15*time.Second)
+			m.events = append(m.events, e)
+		}
+	})
+}
+
+func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	m.change(func() {
+		if m.proxy != nil {
+			m.proxy(w, r)
+		} else {
+			web.Handler(m).ServeHTTP(w, r)
+		}
+	})
+}
+
+func (m *mock) Status(context.Context) (api.Status, error) {
+	m.status.At = m.status.At.Add(time.Second)
+	return m.status, m.err
+}
+
+func (m *mock) Events(context.Context, api.EventsRequest) (api.EventsResult, error) {
+	return api.EventsResult{Events: m.events}, nil
+}
+
+func (m *mock) NewestEvent() uint64                { return uint64(len(m.events)) }
+func (m *mock) MovesOfPartners() []api.OtherEvents { return nil }
+
+func TestPageOfAMock(t *testing.T) {
 	testenv.Long(t)
-	browser := testenv.Program(t, "chromium", "chromium")
+	testenv.HostOnly(t)
+	b := newTab(t)
 	now := time.Now()
-	tests := map[string]struct {
-		answers int64 // how often the daemon answers before it dies
-		outage  bool
-		want    []string
-	}{
-		"alive": {
-			answers: math.MaxInt64,
-			want: []string{
-				`class="warn"><h1>`, "Warning: lvs1 serves. But 1 of 200 real servers is down.", "Remedy:</b> start it",
-				"master", `<b class="mark idle">replica</b>`, "proxy", "silent for 40", "alice",
-				"<h3>203.0.113.10</h3>", "routed on haldir0", `"mark bad">withdrawn (can't serve)</b>`,
-				"process bird is down, still accepts packets for 3 s",
-				"198 of 200 in use", "198 healthy servers", "10.0.0.150:80</span>", "connection refused",
-				"draining", "by bob", "haldir undrain web 10.0.0.160:80",
-				"<b>400</b>", "<b>12.3 k</b>", "<b>2.5 MB</b>",
-				"Trackers on lvs1 (this node only)", `<div class="row node bad"><span>lvs2`,
-				"Last failure: ", "2 h ago: lvs1 took over.", "backup to ineligible",
-				`983,10 1000,10"`, // the last two points of a graph, a second apart
-			},
-		},
-		"outage": {
-			answers: math.MaxInt64,
-			outage:  true,
-			want:    []string{"This began 2 h"},
-		},
-		"dead": {
-			answers: 1,
-			want:    []string{`class="unknown"><h1>`, "No answer from lvs1", "It was: OK: lvs1 serves.", `class="old"`},
-		},
+	m := &mock{status: troubledStatus(now)}
+	m.status.LastFailure = &api.Failure{At: now.Add(-2 * time.Hour), Text: "lvs1 took over"}
+	move := &journal.Move{Routers: []string{hostile}, From: "lvs2", To: "lvs1", Kind: journal.MovePlanned}
+	m.add(journal.Event{Kind: journal.KindMove, Move: move, Gained: true})
+	server := httptest.NewServer(m)
+	defer server.Close()
+	b.open(server.URL)
+
+	t.Log("the status")
+	const warning = "Warning: lvs1 serves. But 1 of 200 real servers is down."
+	b.await("header.warn", warning, "Remedy: start it", "Last failure: ", "2 h ago: lvs1 took over.")
+	b.await(".row.node.bad", "silent for 40", "withdrawn (can't serve)", "process bird is down, still accepts packets for 3 s")
+	b.await(".mark.idle", "replica")
+	b.await("main", hostile, "203.0.113.10", "routed on haldir0", "Trackers on lvs1 (this node only)", "proxy",
+		"198 of 200 in use", "198 healthy servers", "10.0.0.150:80", "connection refused",
+		"draining", "by bob", "haldir undrain web 10.0.0.160:80")
+	b.await("figcaption", "400 active", "12.3 k packets/s", "2.5 MB per second")
+	b.want(`document.querySelectorAll("img, details[open]").length`, "0")
+	b.want(`document.querySelectorAll("summary.row").length`, "2") // only the servers that aren't well
+	b.look("troubled")
+
+	t.Log("an open entry keeps the focus, even if more entries arrive than the list shows")
+	b.run(`(window.opened = document.querySelector(".entry summary")).focus()`)
+	b.run("opened.click()")
+	b.await(".entry details[open]", "move")
+	for i := range 12 {
+		m.add(journal.Event{Kind: journal.KindReload, To: "applied", Detail: fmt.Sprint("change ", i)})
 	}
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			var asked atomic.Int64
-			daemon := node{
-				status: func(context.Context) (api.Status, error) {
-					n := asked.Add(1)
-					if n > test.answers {
-						return api.Status{}, errors.New("dead")
-					}
-					elapsed := time.Duration(n) * time.Second
-					s := troubledStatus(now.Add(elapsed))
-					if test.outage {
-						s.Pair.State = "not served"
-						s.Pair.Since = now.Add(-2 * time.Hour)
-					}
-					s.LastFailure = &api.Failure{At: now.Add(-2 * time.Hour), Text: "lvs1 took over"}
-					return s, nil
-				},
-				events: func(api.EventsRequest) api.EventsResult {
-					return api.EventsResult{Events: []journal.Event{
-						{ID: 1, At: now, Kind: journal.KindOperator, Subject: "failover", By: "alice"},
-						{ID: 2, At: now, Kind: journal.KindTransition, From: "backup", To: "init", Role: "ineligible"},
-					}}
-				},
-			}
-			server := httptest.NewServer(Handler(daemon))
-			defer server.Close()
-			arguments := []string{
-				"--headless", "--disable-gpu", "--disable-background-networking", "--no-first-run",
-				"--user-data-dir=" + t.TempDir(), "--virtual-time-budget=6000", "--dump-dom", server.URL,
-			}
-			if os.Geteuid() == 0 {
-				// As root, Chromium starts only without its sandbox.
-				arguments = append([]string{"--no-sandbox"}, arguments...)
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), 2*testenv.Patience)
-			defer cancel()
-			dom, err := exec.CommandContext(ctx, browser, arguments...).Output()
-			testenv.Must(t, err)
-			headerAndMain := regexp.MustCompile(`(?s)<header.*</main>`)
-			visible := headerAndMain.FindString(string(dom))
-			text := strings.ReplaceAll(visible, "&nbsp;", " ")
-			const escapedHostile = "&lt;img src=x&gt;"
-			for _, want := range append(test.want, escapedHostile) {
-				if !strings.Contains(text, want) {
-					t.Errorf("the page lacks %q", want)
-				}
-			}
-			if strings.Contains(text, hostile) {
-				t.Error("a name has become an element")
-			}
-			if test.outage && strings.Contains(text, "Last failure") {
-				t.Error("the page repeats an ongoing outage under the verdict")
-			}
-			rows := strings.Count(text, `<summary class="row`)
-			unfolded := strings.Contains(text, ` open=""`)
-			if rows != 2 || unfolded {
-				t.Errorf("%d real servers have a row, want only the two that are not well, and both folded", rows)
-			}
-			if t.Failed() {
-				t.Log(text)
-			}
+	b.await(".entry", "change 11")
+	b.want("document.activeElement === opened && opened.parentElement.open", "true")
+	b.want(`document.querySelector("path.line").getAttribute("d").endsWith("983,10 1000,10")`, "true") // a second apart
+	b.run("(opened.click(), opened.blur())")
+
+	t.Log("a long list keeps its moves, and says that it's cut")
+	m.add(slices.Repeat([]journal.Event{{Kind: journal.KindReload, To: "applied"}}, 1100)...)
+	b.await(".events", "The list is cut")
+	b.run(`document.querySelector(".events > .rest > summary").click()`)
+	b.await(".move", "lvs2 → lvs1")
+	b.run(`document.querySelector(".events > .rest > summary").click()`)
+
+	t.Log("only haldir's own errors are quoted")
+	m.change(func() { m.err = errors.New("out of luck") })
+	b.await("header.unknown", "No answer from lvs1", "haldir reports: out of luck", "It was: "+warning)
+	b.await("main.old", "198 of 200 in use")
+	b.look("stale")
+	for _, code := range []int{http.StatusBadGateway, http.StatusOK} {
+		m.change(func() {
+			m.proxy = func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<h1>nginx</h1>", code) }
 		})
+		if text := b.await("header", fmt.Sprint("HTTP status ", code)); strings.Contains(text, "nginx") {
+			t.Errorf("the page quotes the proxy: %s", text)
+		}
 	}
+
+	t.Log("an outage isn't repeated as the last failure")
+	m.change(func() {
+		m.err, m.proxy = nil, nil
+		m.status.Pair = api.PairStatus{State: api.PairNotServed, Since: now.Add(-2 * time.Hour), Lines: []string{"Not served."}}
+	})
+	if text := b.await("header.bad", "This began 2 h"); strings.Contains(text, "Last failure") {
+		t.Errorf("during an outage: %s", text)
+	}
+
+	t.Log("another release gets its own script")
+	m.change(func() { m.status.Release = "2.0" })
+	b.await("#about", "version 2.0")
+	b.want("window.opened", "undefined")
 }
