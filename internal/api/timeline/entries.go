@@ -7,6 +7,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/util/safetext"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/timex"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
@@ -216,7 +217,8 @@ func (e *Entry) accepts(r *Row) bool {
 	case settled, r.isMove() && has(movedBefore):
 		return false
 	case r.isCombined():
-		return r.Failed && e.cause == failure && !has((*Row).isCombined)
+		crashed := e.Rows[0].Kind == journal.KindCrash // its time says something, so it has to stay visible
+		return r.Failed && e.cause == failure && !crashed && !has((*Row).isCombined)
 	case class == effect:
 		return true
 	case class == command: // most are recorded once they've finished, as a reload is after it has changed the IPVS table
@@ -251,8 +253,8 @@ func (e *Entry) Summary() []*Row {
 		story = []*Row{result}
 	}
 
-	if change, found := slicesx.Find(e.Rows, (*Row).isRoleChange); found && !isDrill && !e.HasMove() {
-		story = append(story, change)
+	if changes := slicesx.Filter(e.Rows, (*Row).isRoleChange); len(changes) > 0 && !isDrill && !e.HasMove() {
+		story = append(story, forAllRouters(changes))
 	}
 	story = append(story, slicesx.Filter(e.Rows, (*Row).isCombined)...)
 	if len(story) == 0 && !e.Rows[0].isVerdict() {
@@ -262,4 +264,18 @@ func (e *Entry) Summary() []*Row {
 		story = append(story, verdicts[len(verdicts)-1])
 	}
 	return story
+}
+
+// forAllRouters returns the first of some role changes, with the names of all virtual routers that changed that way.
+func forAllRouters(changes []*Row) *Row {
+	first := *changes[0]
+	var names []string
+	for _, r := range changes {
+		if r.Kind == first.Kind && r.To == first.To && r.Role == first.Role && r.Reason == first.Reason {
+			names = append(names, r.Subject)
+		}
+	}
+	slices.Sort(names)
+	first.Subject = safetext.List(slices.Compact(names))
+	return &first
 }

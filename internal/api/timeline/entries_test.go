@@ -82,7 +82,8 @@ func TestOneEntryPerIncidentOrCommand(t *testing.T) {
 		"a crash": {`
 			0 pair - - ok
 			30 start lvs1 - started
-			0 crash lvs1 - died`, "pair ok; crash died; start started"},
+			4 takeover web - -
+			0 crash lvs1 - died`, "pair ok; crash died; moved failure; start started"},
 		"a failure right after a command": {`
 			0 reload - - applied
 			1 health rs1 up down
@@ -131,7 +132,10 @@ func TestEntriesHaveTheMovesOfAllNodes(t *testing.T) {
 	asked.Request = journal.Request{Command: "failover", Node: "a", By: "alice"}
 	unseen := journal.Move{From: "a", To: "c", Kind: journal.MoveFailure, Cause: "silence"}
 	here := api.OtherEvents{Node: "b", Events: recorded(11, "b", heard)}
-	others := []api.OtherEvents{{Node: "a", Events: recorded(10, "a", asked)}, {Node: "c", Events: recorded(12, "c", unseen)}}
+	others := []api.OtherEvents{
+		{Node: "a", Events: recorded(10, "a", asked)},
+		{Node: "c", Events: recorded(12, "c", unseen)},
+	}
 	var got []string
 	for _, e := range Entries(here, others) {
 		for _, r := range e.Summary() {
@@ -142,5 +146,12 @@ func TestEntriesHaveTheMovesOfAllNodes(t *testing.T) {
 	want := []string{"a -> b db, web: haldir failover on a, by alice, 3 events here", "a -> c web: silence, 0 events here"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestRoleChangeNamesAllItsRouters(t *testing.T) {
+	events := parse("0 transition web backup init\n0 transition db backup init\n0 transition mail init backup")
+	if got := Entries(api.OtherEvents{Events: events}, nil)[0].Summary()[0].Subject; got != "db, web" {
+		t.Errorf("the summary is about %q, want db and web", got)
 	}
 }

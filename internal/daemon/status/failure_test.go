@@ -23,7 +23,7 @@ func TestLastFailureComesFromTheEvents(t *testing.T) {
 		return journal.Event{Kind: journal.KindDrill, At: noon, Subject: "node", To: what}
 	}
 	began, undone := drill(journal.DrillBegan), drill(journal.DrillTakenBack)
-	const died = "lvs1 started again after it had died"
+	const died = "lvs1 died as master"
 	master := journal.Event{Kind: journal.KindTransition, To: string(vrrpstate.Master)}
 	backup := journal.Event{Kind: journal.KindTransition, To: string(vrrpstate.Backup)}
 	start := journal.Event{Kind: journal.KindStart, At: noon, To: journal.NodeStarted}
@@ -45,7 +45,7 @@ func TestLastFailureComesFromTheEvents(t *testing.T) {
 		"a dead master":   {events{takeover(time.Hour, "lvs1"), master, start}, died},
 		"an older event":  {events{stored}, "lvs1 " + stored.Reason},
 		"a drill there":   {events{drilled}, "during haldir drill node on lvs2, lvs1 took over"},
-		"a drill here":    {events{master, began, undone, start}, "lvs1 started again after a drill"},
+		"a drill here":    {events{master, began, undone, start}, "a drill killed lvs1"},
 		"after a drill":   {events{master, began, start, master, start}, died},
 		"their drill":     {events{master, drill(journal.DrillElsewhere), start}, died},
 		"a dead backup":   {events{master, backup, start}, ""},
