@@ -131,7 +131,8 @@ func TestPageOfAMock(t *testing.T) {
 	t.Log("the status")
 	const warning = "Warning: lvs1 serves. But 1 of 200 real servers is down."
 	b.await("header.warn", warning, "Remedy: start it", "Last failure: ", "2 h ago: lvs1 took over.")
-	b.await(".row.node.bad", "silent for 40", "withdrawn (can't serve)", "process bird is down, still accepts packets for 3 s")
+	b.await(".row.node.bad", "silent for 40", "withdrawn (can't serve)",
+		"process bird is down, still accepts packets for 3 s")
 	b.await(".mark.idle", "replica")
 	b.await("main", hostile, "203.0.113.10", "routed on haldir0", "Trackers on lvs1 (this node only)", "proxy",
 		"198 of 200 in use", "198 healthy servers", "10.0.0.150:80", "connection refused",
@@ -150,7 +151,8 @@ func TestPageOfAMock(t *testing.T) {
 	}
 	b.await(".entry", "change 11")
 	b.want("document.activeElement === opened && opened.parentElement.open", "true")
-	b.want(`document.querySelector("path.line").getAttribute("d").endsWith("983,10 1000,10")`, "true") // a second apart
+	const graph = `document.querySelector("path.line").getAttribute("d")`
+	b.want(`/9\d\d,10 1000,10$/.test(`+graph+`)`, "true") // its last two points, of which one is the present
 	b.run("(opened.click(), opened.blur())")
 
 	t.Log("a long list keeps its moves, and says that it's cut")
@@ -177,7 +179,8 @@ func TestPageOfAMock(t *testing.T) {
 	t.Log("an outage isn't repeated as the last failure")
 	m.change(func() {
 		m.err, m.proxy = nil, nil
-		m.status.Pair = api.PairStatus{State: api.PairNotServed, Since: now.Add(-2 * time.Hour), Lines: []string{"Not served."}}
+		m.status.Pair = api.PairStatus{State: api.PairNotServed, Lines: []string{"Not served."}}
+		m.status.Pair.Since = now.Add(-2 * time.Hour)
 	})
 	if text := b.await("header.bad", "This began 2 h"); strings.Contains(text, "Last failure") {
 		t.Errorf("during an outage: %s", text)

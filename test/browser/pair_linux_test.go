@@ -111,11 +111,11 @@ func TestPageOfARealPair(t *testing.T) {
 	}
 	wantMovesOf := func(node *testsite.Host) {
 		t.Helper()
-		b.run(`document.querySelector(".events > .rest:not([open]) > summary")?.click()`)
-		want := strings.Join(listedMoves(t, node), "\n")
-		if got := b.await(".move", want); got != want {
-			t.Errorf("the page has the moves\n%s\nbut haldir events has\n%s", got, want)
-		}
+		site.Await("the moves of haldir events on the page", func() (string, bool) {
+			b.run(`document.querySelector(".events > .rest:not([open]) > summary")?.click()`)
+			got, want := b.text(".move"), strings.Join(listedMoves(t, node), "\n")
+			return got + "\ninstead of\n" + want, got == want && want != ""
+		})
 	}
 	daemon1 := web1.Start("env TZ=Asia/Tokyo haldir run")
 	awaitOutput(web1, "haldir events --moves", "web", "mail")
@@ -128,7 +128,8 @@ func TestPageOfARealPair(t *testing.T) {
 	b.await("#about", zoneName, "times inside messages are UTC+09:00")
 	web1.Run("haldir failover")
 	const failover = "web1 → web2 planned mail, web: haldir failover on web1, by root"
-	if text := b.await(".events", "Events on web2", "start web2: started", failover); strings.Contains(text, "start web1") {
+	text := b.await(".events", "Events on web2", "start web2: started", failover)
+	if strings.Contains(text, "start web1") {
 		t.Errorf("web2's page has web1's events: %s", text)
 	}
 	web1.Run("haldir failback")
@@ -145,7 +146,8 @@ func TestPageOfARealPair(t *testing.T) {
 	web2.Run("haldir maintenance on --for 2h --reason kernel")
 	status, err := web2.API().Status(t.Context())
 	testenv.Must(t, err)
-	ends := []string{"maintenance of web2 ends automatically at", status.Maintenance.Until.In(browserZone).Format(time.TimeOnly)}
+	until := status.Maintenance.Until.In(browserZone).Format(time.TimeOnly)
+	ends := []string{"maintenance of web2 ends automatically at", until}
 	b.await("header", ends...)
 	b.look("maintenance")
 	b.open(page1)

@@ -26,8 +26,8 @@ import (
 	"github.com/haldir-lb/haldir/test/guesttest"
 )
 
-// Chromium is too slow in the test VM, and the host may lack IPVS. So the pair runs in the VM and prints what it answers
-// to the page's requests in each scene, and the host replays that.
+// Chromium is too slow in the test VM, and the host may lack IPVS. So the pair runs in the VM and prints its
+// answers to the page's requests in each scene, and the host replays that.
 
 const (
 	haldirInGuest = "/haldir"
@@ -77,7 +77,8 @@ func recordScenes(t *testing.T) {
 		return body
 	}
 	record := func(n *lab.Node) {
-		line, err := json.Marshal(scene{"/page.json": get(n, "/page.json"), "/checks": get(n, "/checks?real="+server(spec, 1))})
+		checks := get(n, "/checks?real="+server(spec, 1))
+		line, err := json.Marshal(scene{"/page.json": get(n, "/page.json"), "/checks": checks})
 		testenv.Must(t, err)
 		fmt.Printf("%s%s\n", scenePrefix, line)
 	}

@@ -24,8 +24,8 @@ type movesCopy struct {
 	Events   []journal.Event `json:"events"`
 }
 
-// moves keeps a copy of what the other nodes have recorded about moves. Only the node that ran a command knows who asked
-// for it, and that node is often the one that's switched off next. It implements Shared and is safe for concurrent use.
+// moves keeps a copy of what the other nodes have recorded about moves. Only the node that ran a command knows who
+// asked for it, and that node is often switched off next. It implements Shared and is safe for concurrent use.
 type moves struct {
 	lastMove func() uint64 // see Options.LastMove
 	wake     func()

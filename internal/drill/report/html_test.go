@@ -165,7 +165,8 @@ func TestRepairedPairShowsWhatTheLastStepLeft(t *testing.T) {
 	r := sample()
 	r.Unrepaired = []State{{Node: "d2", Verdict: "Not redundant."}}
 	page := pageOf(t, r)
-	if !strings.Contains(page, `<dt>After</dt><dd class="bad-text">d2: Not redundant.`) || strings.Count(page, "<dt>After<") != 1 {
+	const want = `<dt>After</dt><dd class="bad-text">d2: Not redundant.`
+	if !strings.Contains(page, want) || strings.Count(page, "<dt>After<") != 1 {
 		t.Error("the state after the last step isn't the only one called After")
 	}
 }
@@ -190,7 +191,8 @@ func TestDelayedSenderDoesNotLookLikeAnOutage(t *testing.T) {
 		t.Errorf("the legend is %v, want %v", got, want)
 	}
 	page := pageOf(t, r)
-	if strings.Count(page, `<ul class="key">`) != len(pictures) || strings.Count(page, ">100%</text>") != len(pictures)*len(sizes) {
+	legends, axes := strings.Count(page, `<ul class="key">`), strings.Count(page, ">100%</text>")
+	if legends != len(pictures) || axes != len(pictures)*len(sizes) {
 		t.Error("a picture lacks its legend or its axis")
 	}
 }
