@@ -18,6 +18,8 @@ type Entry struct {
 	Rows []*Row // oldest first
 	// cause is the class of the rows that the entry is about. It's effect until there is such a row.
 	cause class
+	// hasVerdict is set once a row is a verdict, and settled once one is a verdict or the result of a drill.
+	hasVerdict, settled bool
 }
 
 // class is the part that a row plays in an entry.
@@ -65,6 +67,8 @@ func Entries(here api.OtherEvents, others []api.OtherEvents) (entries []*Entry) 
 		current.Rows = append(current.Rows, added...)
 		i += len(added) - 1
 		for _, r := range added {
+			current.hasVerdict = current.hasVerdict || r.isVerdict()
+			current.settled = current.settled || r.isVerdict() || r.isDrillResult()
 			if r.is(journal.KindLinger, journal.LingerBegan) {
 				lingers[r.Subject] = current
 			}
@@ -203,18 +207,16 @@ func (e *Entry) accepts(r *Row) bool {
 		return false
 	}
 	has := func(matches func(*Row) bool) bool { return slices.ContainsFunc(e.Rows, matches) }
-	hasVerdict := has((*Row).isVerdict)
-	settled := hasVerdict || has((*Row).isDrillResult)
 	movedBefore := func(before *Row) bool { return before.Subject == r.Subject && before.isMove() }
 	isOperator := func(before *Row) bool { return before.Kind == journal.KindOperator }
 	switch class := classOf(r); {
 	case r.isVerdict(): // a second verdict is news of its own, unless it's the first one after a drill
-		return !hasVerdict || last.isDrillResult()
+		return !e.hasVerdict || last.isDrillResult()
 	case class == effect && !r.isRoleChange():
 		return true
-	case has(r.concludes):
+	case r.concludes(e.Rows[0]):
 		return !has(isOperator)
-	case settled, r.isMove() && has(movedBefore):
+	case e.settled, r.isMove() && has(movedBefore):
 		return false
 	case r.isCombined():
 		crashed := e.Rows[0].Kind == journal.KindCrash // its time says something, so it has to stay visible
@@ -244,7 +246,7 @@ func (e *Entry) Events() (all []journal.Event) {
 func (e *Entry) Summary() []*Row {
 	const mostCauses = 3
 	isCause := func(r *Row) bool {
-		return classOf(r) != effect && !r.isCombined() && !slices.ContainsFunc(e.Rows[:1], r.concludes)
+		return classOf(r) != effect && !r.isCombined() && !r.concludes(e.Rows[0])
 	}
 	story := slicesx.Filter(e.Rows, isCause)
 	story = story[:min(len(story), mostCauses)]
