@@ -18,10 +18,10 @@ type EventsRequest struct {
 	After uint64        // only events with a higher ID
 	Since time.Time     // only events since this time
 	Wait  time.Duration // how long to wait if there is no event, at most maxWait
-	// Others also requests the events of other nodes, limited to events that affect clients. This takes at most a
-	// few seconds.
+	// Others also requests the events of the other nodes that have the pair key and answer within a few seconds.
 	Others bool
-	// Pair requests all events of the other nodes instead. It needs the pair key, and only works on the Unix socket.
+	// Pair is like Others, but also lists the nodes that don't answer, and fails without a pair key. Both only work on
+	// the Unix socket.
 	Pair bool
 }
 

@@ -27,7 +27,4 @@ func (m *Message) limitDurations() {
 	for i := range m.Announcements {
 		limit(&m.Announcements[i].AgeMS, time.Millisecond)
 	}
-	for i := range m.Events {
-		limit(&m.Events[i].AgeMicros, time.Microsecond)
-	}
 }

@@ -2,22 +2,19 @@ package director
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
-	"github.com/haldir-lb/haldir/internal/daemon/peertable"
-	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
 
 const (
 	// recallTimeout is how long a request waits for the journal to load its earlier events from disk.
 	recallTimeout = 2 * time.Second
-	// othersTimeout is how long a request waits for the other nodes' events. It allows for lost messages, given that
-	// each node sends one per second.
+	// othersTimeout is how long a request with Others waits for the other nodes' events. It's short enough for a drill
+	// to still get this node's.
 	othersTimeout = 3 * time.Second
-	// othersInterval is how often a request checks whether the other nodes' events have arrived.
-	othersInterval = 50 * time.Millisecond
 	// noteTimeout is how long a drill waits for its note to reach the disk.
 	noteTimeout = time.Second
 )
@@ -67,33 +64,12 @@ func (b backend) ownEvents(ctx context.Context) ([]journal.Event, error) {
 	return result.Events, err
 }
 
-// eventsOfOthers asks the other nodes for their events since the given time, and returns what arrives within
-// othersTimeout.
-func (b backend) eventsOfOthers(ctx context.Context, since time.Time) (all []api.OtherEvents) {
-	d := b.d
-	asked := time.Now()
+// eventsOfOthers returns the events of the other nodes that answer within othersTimeout. Without a pair key, none does.
+func (b backend) eventsOfOthers(ctx context.Context, since time.Time) []api.OtherEvents {
 	ctx, cancel := context.WithTimeout(ctx, othersTimeout)
 	defer cancel()
-	stopAsking := func() { d.peerTable.WantEvents(time.Time{}, time.Now()) }
-	defer d.doUnlessEnded(stopAsking)
-	for {
-		complete := false
-		err := d.do(ctx, func() {
-			now := time.Now()
-			// Ask again each time, because a concurrent request withdraws the question when it finishes.
-			d.peerTable.WantEvents(since, now)
-			all, complete = peertable.EventsOfOthers(d.view(now), asked)
-		})
-		if err != nil {
-			return all // whatever arrived in time
-		}
-		if complete {
-			return all
-		}
-		if err := syncx.Sleep(ctx, othersInterval); err != nil {
-			return all
-		}
-	}
+	all, _ := b.d.pairSync.EventsOfPartners(ctx, since) // it only fails for lack of a key
+	return slices.DeleteFunc(all, func(other api.OtherEvents) bool { return other.Problem != "" })
 }
 
 // NoteDrill implements api.Backend. It adds an event about a drill to the journal, and announces the drill to the other

@@ -7,21 +7,16 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
-	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // One director returns the events of both after a handover.
 func TestDirectorReturnsEventsOfBothNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := startPair(t)
+		p := startKeyed(t)
 		defer p.end()
-		for _, n := range p.nodes {
-			n.sendVerdict(configtest.Web1, healthcheck.Up)
-		}
 		settle(time.Second)
 		begun := time.Now()
 		alice := asUser(t.Context(), "alice")
@@ -57,16 +52,25 @@ func TestDirectorReturnsEventsOfBothNodes(t *testing.T) {
 			t.Errorf("lvs1 has the change at %v, lvs2 wrote down %+v", becameMaster.At, theirs.Events)
 		}
 
-		settle(5 * time.Second)
-		if m := p.nodes["lvs1"].lastMessage(); m.EventsCoveredMS != 0 || m.Events != nil {
-			t.Errorf("lvs2 still sends %+v, although no node requests events", m)
-		}
 		p.kill("lvs2")
 		settle(5 * time.Second)
 		asked := time.Now()
 		got, err = p.nodes["lvs1"].director.backend.Events(t.Context(), api.EventsRequest{Others: true})
 		if err != nil || len(got.Others) > 0 || time.Since(asked) > 0 {
 			t.Errorf("waited %v for a silent node: %+v, %v", time.Since(asked), got.Others, err)
+		}
+	})
+}
+
+// Any host on the link can read status messages, and an event may contain a script's output.
+func TestEventsStayOnTheirNodeWithoutAPairKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPair(t)
+		defer p.end()
+		settle(election)
+		got, err := p.nodes["lvs1"].director.backend.Events(t.Context(), api.EventsRequest{Others: true})
+		if err != nil || len(got.Events) == 0 || len(got.Others) > 0 {
+			t.Errorf("got %+v, %v; want only the events of lvs1", got, err)
 		}
 	})
 }

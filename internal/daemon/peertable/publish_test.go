@@ -78,7 +78,6 @@ func TestWhichChangesAreUrgent(t *testing.T) {
 		{"a resignation", enters(desired.Role{State: vrrp.Leaving}), true},
 		{"leaving the election", enters(desired.Role{State: vrrp.Init}), true},
 		{"a link that has come up", enters(desired.Role{State: vrrp.Backup, Reason: vrrp.ReasonLinkUp}), true},
-		{"a request for events", func(p *publisher) { p.WantEvents(noon, p.v.Now) }, true},
 		{"a reload", func(p *publisher) {
 			next := configtest.Pair("lvs1")
 			next.Services[0].Scheduler = "rr"
