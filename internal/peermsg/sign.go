@@ -47,10 +47,15 @@ type Proof uint8
 
 // The proofs.
 const (
-	Unproven Proof = iota // the datagram has no valid signature, or its sender has not heard this run
+	Unsigned Proof = iota // the datagram has no signature, or this node has no key to verify it with
+	OtherKey              // the signature doesn't match any of this node's keys
+	Unproven              // the signature is valid, but the sender has not heard this run, so it may be a recording
 	Replayed              // the datagram was received before, or is this run's own
 	Live                  // a node with the key has just sent the datagram
 )
+
+// Signed reports whether the datagram was signed with one of this node's keys, however long ago.
+func (p Proof) Signed() bool { return p != Unsigned && p != OtherKey }
 
 // Signer signs this node's datagrams and verifies those of the other nodes. It is pure, and not safe for concurrent
 // use.
@@ -95,8 +100,8 @@ func (s *Signer) Sign(now time.Time, key []byte, datagrams [][]byte) (signed [][
 // sender and this node must hear each other again before their datagrams count as Live in both directions.
 func (s *Signer) Verify(now time.Time, keys [][]byte, datagram []byte) (unsigned []byte, proof Proof, answer bool) {
 	signature, unsigned := cutSignature(datagram)
-	if len(signature) < minSignatureSize {
-		return unsigned, Unproven, false
+	if len(signature) < minSignatureSize || len(keys) == 0 {
+		return unsigned, Unsigned, false
 	}
 	sum := signature[:macSize]
 	head := signature[macSize:]
@@ -105,7 +110,7 @@ func (s *Signer) Verify(now time.Time, keys [][]byte, datagram []byte) (unsigned
 		return hmac.Equal(sum, want)
 	}
 	if !slices.ContainsFunc(keys, signedWith) {
-		return unsigned, Unproven, false
+		return unsigned, OtherKey, false
 	}
 
 	number := binary.BigEndian.Uint64(head)

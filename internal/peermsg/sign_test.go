@@ -109,18 +109,23 @@ func TestChangedDatagramsProveNothing(t *testing.T) {
 	a := NewSigner("a")
 	b := NewSigner("b")
 	meet(t, a, b, now)
-	verify(a, now, datagram).expect(t, "no signature", Unproven, noAnswer)
+	verify(a, now, datagram).expect(t, "no signature", Unsigned, noAnswer)
 	forged := signWith(b, now, []byte("guessed"))
-	verify(a, now, forged).expect(t, "a different key", Unproven, noAnswer)
+	verify(a, now, forged).expect(t, "a different key", OtherKey, noAnswer)
 	signed := sign(b, now)
 	padding := bytes.IndexByte(signed, '=')
 	lastDigit := padding - 1 // it has unused bits, so a change may have no effect
+	wantInvalid := func(what string, damaged []byte) {
+		if _, proof, answer := a.Verify(now, [][]byte{pairKey}, damaged); proof.Signed() || answer {
+			t.Errorf("%s: the proof is %d, and it needs an answer: %v", what, proof, answer)
+		}
+	}
 	for i := range signed {
-		verify(a, now, signed[:i]).expect(t, fmt.Sprint("cut at ", i), Unproven, noAnswer)
+		wantInvalid(fmt.Sprint("cut at ", i), signed[:i])
 		if i != lastDigit {
 			changed := bytes.Clone(signed)
 			changed[i] ^= 2
-			verify(a, now, changed).expect(t, fmt.Sprint("changed at ", i), Unproven, noAnswer)
+			wantInvalid(fmt.Sprint("changed at ", i), changed)
 		}
 	}
 	unsigned, proof, _ := a.Verify(now, [][]byte{pairKey}, signed)

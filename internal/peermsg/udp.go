@@ -136,7 +136,8 @@ type Datagram struct {
 	From      netip.Addr
 	Interface string
 	Payload   []byte
-	Watched   bool // it arrived on an interface whose Path is Watched
+	Watched   bool  // it arrived on an interface whose Path is Watched
+	Proof     Proof // what Signer.Verify made of it
 }
 
 // Path is a way to the other nodes: the multicast group of VRRP on an interface, or the addresses of unicast peers.

@@ -153,6 +153,7 @@ func newNodeWithoutChecker(t testing.TB, c *config.Config, network vrrp.Network,
 		targets:  make(chan checker.Targets, 16),
 		orphaned: make(chan struct{}),
 		listen:   listenToNobody,
+		adverts:  func() ([]secret.Key, error) { return nil, nil },
 	}
 	n.toSpeaker, n.atSpeaker = supervisor.Pipe()
 	n.toChecker, n.atChecker = supervisor.Pipe()

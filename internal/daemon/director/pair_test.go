@@ -159,6 +159,7 @@ func (p *pairOfNodes) add(name string, own netip.Addr, prepare func(*testNode)) 
 	n.peers = wireEnd{p.wire, own}
 	n.streams = pairsync.OverTLS(line{p.lines, own})
 	n.keys = func() ([]secret.Key, error) { return p.lines.keysOf(own) }
+	n.adverts = n.keys
 	if prepare != nil {
 		prepare(n)
 	}

@@ -67,3 +67,32 @@ func TestPartnerWithoutTheAddressIsNotItsMaster(t *testing.T) {
 		}
 	}
 }
+
+func TestPairKeyRemembersWhereAnUnheardPartnerIs(t *testing.T) {
+	partner, third := netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("192.0.2.9")
+	tests := map[string]struct {
+		adverts    netip.Addr
+		identified Origin
+		listening  time.Duration
+		stranger   bool
+	}{
+		"another address":        {third, Origin{"eth0", partner}, time.Minute, true},
+		"the partner's address":  {partner, Origin{"eth0", partner}, time.Minute, false},
+		"another interface":      {third, Origin{"eth1", partner}, time.Minute, false},
+		"just after the start":   {third, Origin{"eth0", partner}, time.Second, false},
+		"possibly on keepalived": {third, Origin{}, time.Minute, false},
+	}
+	for name, test := range tests {
+		in := Inputs{
+			Now:        noon,
+			Since:      noon.Add(-test.listening),
+			Config:     configtest.Pair("lvs1"),
+			Roles:      map[string]desired.Role{"edge": {State: vrrp.Backup, Master: test.adverts}},
+			Keyed:      true,
+			Identified: map[string]Origin{"lvs2": test.identified},
+		}
+		if master, _ := in.Facts().Router("edge").Master(); master.Stranger != test.stranger {
+			t.Errorf("%s: the master is %q (stranger: %v)", name, master.Node, master.Stranger)
+		}
+	}
+}

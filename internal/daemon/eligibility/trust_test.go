@@ -19,6 +19,8 @@ func TestTrusted(t *testing.T) {
 		return peermsg.Peer{Message: m, From: netip.MustParseAddr(from), Since: noon.Add(-age)}
 	}
 	second := sender("lvs2", "192.0.2.2", time.Minute)
+	signed := second
+	signed.Signed = true
 	forged := sender("lvs2", "192.0.2.66", time.Hour)
 	invented := sender("lvs9", "192.0.2.99", 2*time.Hour)
 	unrelated := sender("web1", "192.0.2.7", 2*time.Hour)
@@ -60,6 +62,19 @@ func TestTrusted(t *testing.T) {
 			config: named,
 			heard:  []peermsg.Peer{second, forged},
 			want:   []peermsg.Peer{forged},
+		},
+		{
+			name:    "the node that signs, even if another has the name and sends adverts",
+			config:  named,
+			masters: []netip.Addr{forged.From},
+			heard:   []peermsg.Peer{signed, forged},
+			want:    []peermsg.Peer{signed},
+		},
+		{
+			name:   "the node that signs where there are no names",
+			config: unnamed,
+			heard:  []peermsg.Peer{invented, signed},
+			want:   []peermsg.Peer{signed},
 		},
 		{
 			name:   "no other node with the name of this one",
@@ -137,6 +152,31 @@ func TestDirectorsConcernEachOtherWithoutNames(t *testing.T) {
 		isTrusted := len(trusted) == 1
 		if isTrusted != test.want {
 			t.Errorf("%+v: it is trusted: %v", test, isTrusted)
+		}
+	}
+}
+
+// The key hasn't identified lvs2 in these cases, because it's down, lacks the key or runs 0.13.0.
+func TestOnlyASenderWithItsOwnKeyAndVIPsIsANamesake(t *testing.T) {
+	c := configtest.Pair("lvs1")
+	from := netip.MustParseAddr("192.0.2.2")
+	others := []netip.Addr{netip.MustParseAddr("192.0.2.200")}
+	tests := map[string]struct {
+		otherKey  bool
+		addresses []netip.Addr
+		masters   []netip.Addr
+		stays     bool
+	}{
+		"another key and other VIPs": {otherKey: true, addresses: others},
+		"the same, but our master":   {otherKey: true, addresses: others, masters: []netip.Addr{from}, stays: true},
+		"a wrong key and our VIPs":   {otherKey: true, addresses: c.VIPs(), stays: true},
+		"a wrong key, VIPs unknown":  {otherKey: true, stays: true},
+		"no key and changed VIPs":    {addresses: others, stays: true},
+	}
+	for name, test := range tests {
+		p := peermsg.Peer{Node: "lvs2", Addresses: test.addresses, From: from, OtherKey: test.otherKey}
+		if stays := len(WithoutNamesakes(c, test.masters, []peermsg.Peer{p})) == 1; stays != test.stays {
+			t.Errorf("%s: it stays: %v", name, stays)
 		}
 	}
 }

@@ -30,6 +30,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/override"
 	"github.com/haldir-lb/haldir/internal/daemon/reload"
@@ -44,7 +45,7 @@ type Node interface {
 	// Visit runs f on the director's loop and returns its error. f must not block, and must not keep its arguments
 	// after it returns.
 	Visit(ctx context.Context, f func(nodeview.View, *override.Store) error) error
-	// RereadAdvertKeys rereads the keys that sign VRRP adverts, so that the speaker picks up a changed key file.
+	// RereadAdvertKeys rereads the keys that sign messages and adverts, so that a changed key file takes effect.
 	RereadAdvertKeys(ctx context.Context)
 	// ReadMembers returns the state of the requested real servers in this node's pools and IPVS table.
 	ReadMembers(ctx context.Context, request api.MembersRequest) ([]api.Member, error)
@@ -146,6 +147,8 @@ type Report struct {
 	KeyProblem string
 	Different  map[string][]string // how each node's config differs from this node's, by node name
 	OtherWaits bool                // a config change is waiting to be confirmed on another node
+	// Identified says where each node last proved that it has the pair key, by node name. It survives a reboot.
+	Identified map[string]eligibility.Origin
 }
 
 // Report returns the current state of syncing with the other nodes, for haldir status.
@@ -154,6 +157,10 @@ func (p *Syncer) Report() Report {
 		Partners:   p.last.Load().shown,
 		KeyProblem: p.whyNoKey(""),
 		Different:  make(map[string][]string),
+		Identified: make(map[string]eligibility.Origin),
+	}
+	for name, known := range p.configs.state().partners {
+		r.Identified[name] = eligibility.Origin{Interface: known.Interface, Address: known.Address}
 	}
 	for name, other := range p.configs.others() {
 		r.Different[name] = other.differences

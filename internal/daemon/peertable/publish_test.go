@@ -167,6 +167,16 @@ func TestMessagesAreSignedWithTheKeyOfTheAdverts(t *testing.T) {
 	}
 }
 
+func TestKeyOnlySignsMessagesWithoutHMAC(t *testing.T) {
+	p := newPublisher()
+	key := vrrp.HMACKey{ID: 1, Secret: bytes.Repeat([]byte("k"), 32)}
+	p.ReadKeys([]vrrp.HMACKey{key}, nil, p.v.Now)
+	_, proof, _ := peermsg.NewSigner("run of lvs2").Verify(p.v.Now, [][]byte{messageKey(key)}, p.tick()[0])
+	if !proof.Signed() || len(p.Keys()) > 0 {
+		t.Errorf("the message is signed: %v, and the speaker gets %d keys", proof.Signed(), len(p.Keys()))
+	}
+}
+
 func TestNodeSendsExtraHeartbeatsOnlyWhileItLingers(t *testing.T) {
 	p := newPublisher()
 	for _, state := range []peermsg.LingerState{peermsg.LingerHolds, peermsg.LingerLingers, peermsg.LingerReady} {

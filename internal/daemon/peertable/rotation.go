@@ -54,10 +54,15 @@ func (t *Table) ResumeKeys(saved SavedKeys, file []vrrp.HMACKey, err error, now 
 }
 
 // ReadKeys records the keys that were just read from the key file, and starts switching to them if they're new. If err
-// says that the key file couldn't be read, the previous keys stay and KeyProblem reports the error.
+// says that the key file couldn't be read, the previous keys stay and KeyProblem reports the error. Unless the config
+// uses hmac, the keys only sign messages.
 func (t *Table) ReadKeys(file []vrrp.HMACKey, err error, now time.Time) {
 	t.keys.readErr = err
 	if err == nil {
+		t.fileKeys = slicesx.Map(file, messageKey)
+		if !t.index.Config.UsesHMAC() {
+			file = nil
+		}
 		t.keys.read(file, now)
 	}
 	if changed := t.renewKeys(now); changed {
@@ -91,7 +96,7 @@ func (t *Table) renewKeys(now time.Time) bool {
 // otherNodes returns the names of the nodes that a key replacement has to wait for, and every sender's last message,
 // including ignored ones. The names come from the config or, if that names no nodes, from the messages.
 func (t *Table) otherNodes(now time.Time) (names []string, peers []peermsg.Peer) {
-	peers = slices.Concat(t.inbox.Peers(now), t.unproven.Peers(now))
+	peers = t.senders(now)
 	names = t.index.Nodes
 	if len(names) == 0 {
 		names = slicesx.Map(t.keyHolders(now), func(p peermsg.Peer) string { return p.Node })

@@ -65,7 +65,7 @@ type Node interface {
 
 // Preview holds what Node.Preview found out about the host and the other nodes before a reload.
 type Preview struct {
-	Keys   []vrrp.HMACKey     // the keys for signing VRRP adverts under the new config
+	Keys   []vrrp.HMACKey     // the keys for signing messages and, with hmac, VRRP adverts
 	Live   ipvsctl.LiveTable  // the kernel's current state of the changed services; nil if none changed
 	Inputs eligibility.Inputs // for comparing the nodes; includes only trusted nodes' messages
 	// Stopped lists the working services that this host's firewall would block after the reload.
