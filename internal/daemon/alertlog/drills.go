@@ -2,6 +2,7 @@ package alertlog
 
 import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
@@ -38,7 +39,8 @@ func (pv *peerView) attribute(s sentence, t transition) sentence {
 			m.request = journal.Request{Command: "drill " + drill.Fault, Node: node, By: by, Reason: drill.Reason}
 		}
 	}
-	if p := pv.newest(func(p *peermsg.Peer) bool { return p.Node == m.other }); p != nil {
+	heard := eligibility.Inputs{Peers: pv.Peers}
+	if p := heard.Latest(m.other); p != nil {
 		blame(p.Node, p.Drill, "", !m.gained)
 	}
 	blame(pv.Config.Node, t.intent.Drill, t.intent.DrillBy, m.gained)

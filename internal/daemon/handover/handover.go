@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -204,7 +205,7 @@ func (p *Procedures) readBack(
 		for _, r := range state.Routers {
 			heardSuccessor := r.Heard != nil && r.Heard.From == role.Master
 			if r.Name == v.Name && heardSuccessor {
-				h.Node = s.nodeAt(v, role.Master)
+				h.Node, _ = eligibility.Advertiser(s.View, v.Name, role.Master)
 				h.To = api.AddressText(role.Master)
 				h.Priority = r.Heard.Priority
 				h.Age = api.MillisecondsOf(r.Heard.Age)
