@@ -1,3 +1,3 @@
-// Package imported has only tests. They generate hundreds of virtual servers, and compare the real keepalived with
-// haldir after the import.
+// Package imported has only tests. They run a keepalived.conf under the real keepalived and its import under haldir,
+// and compare the two: hundreds of generated virtual servers on one node, and the usual failover configs on a pair.
 package imported

@@ -1,6 +1,7 @@
 package imported
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/netip"
@@ -107,9 +108,12 @@ func (s *site) table() (services []ipvsctl.Service) {
 }
 
 // addresses returns the addresses of the director, except link-local ones.
-func (s *site) addresses() (all []netip.Addr) {
-	s.director.Do(func() error {
-		present, err := netif.NewAddresses().Read(s.Context())
+func (s *site) addresses() []netip.Addr { return addressesOf(s.Context(), s.director) }
+
+// addressesOf returns the addresses of a host, except link-local ones.
+func addressesOf(ctx context.Context, h *testsite.Host) (all []netip.Addr) {
+	h.Do(func() error {
+		present, err := netif.NewAddresses().Read(ctx)
 		for _, a := range present {
 			if address := a.Prefix.Addr(); !address.IsLinkLocalUnicast() {
 				all = append(all, address)
