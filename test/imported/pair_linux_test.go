@@ -23,12 +23,16 @@ const (
 
 	// serverText stands in for systemctl, which also runs one job at a time and leaves a short gap in a restart.
 	// On a busy machine, the gap only stays short with real-time priority, and if nothing waits for a zombie.
+	// The proxy doesn't fork, because track_process overlooks a daemon whose parent exits too quickly.
 	serverText = `#!/bin/sh
 exec 9>/run/proxy.lock >/dev/null 2>&1
 chrt --fifo --pid 1 $$
 flock 9
 running() { read -r pid </run/proxy.pid && [ -e /proc/$pid/exe ]; }
-start() { running || /run/%s -D -f /run/proxy.cfg -p /run/proxy.pid 9>&-; }
+start() {
+	running || { setsid /run/%s -db -f /run/proxy.cfg </dev/null 9>&- & echo $! >/run/proxy.pid; }
+	until ` + checkScript + `; do running || exit 1; sleep 0.01; done
+}
 stop() { if running; then kill -$1 $pid; while running; do sleep 0.01; done; fi; }
 case $1 in
 start) start ;;
