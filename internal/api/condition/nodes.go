@@ -92,9 +92,7 @@ func ofRole(n api.NodeRole, verdict api.PairState) Condition {
 // levelOf returns how bad a hindrance is for a node that's still in the election. A kind from a newer release counts as
 // a failure.
 func levelOf(kind hindrance.Kind) Level {
-	switch kind {
-	case hindrance.Maintenance, hindrance.Starting, hindrance.Unchecked, hindrance.NoResult, hindrance.TrackerDown,
-		hindrance.OtherConfig, hindrance.Removed, hindrance.NotLeader:
+	if kind.IsWarning() {
 		return Degraded
 	}
 	return Failed
