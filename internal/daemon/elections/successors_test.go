@@ -49,10 +49,8 @@ func TestAnotherNodeCouldTakeOver(t *testing.T) {
 		"its link is down":        {peers{hinderedBy(hindrance.Absent)}, false},
 		"it has other routers":    {peers{withoutRouter}, false},
 	} {
-		var m masters
 		v := nodeview.View{Now: noon, Index: nodeview.NewIndex(c), Peers: test.peers}
-		m.read(v)
-		if got := m.successors.exist(v, "edge"); got != test.want {
+		if got := mayBeReplaced(v, "edge"); got != test.want {
 			t.Errorf("%s: %v, want %v", name, got, test.want)
 		}
 	}
@@ -61,8 +59,7 @@ func TestAnotherNodeCouldTakeOver(t *testing.T) {
 func TestLeaderNeedsNoMessageToKnowThatItHasNoSuccessor(t *testing.T) {
 	c := configtest.Pair("lvs1")
 	c.VRRP[0].Track = []config.Tracker{{Kind: config.TrackScript, Leader: true}}
-	var none successors
-	if none.exist(nodeview.View{Now: noon, Index: nodeview.NewIndex(c)}, "edge") {
+	if mayBeReplaced(nodeview.View{Now: noon, Index: nodeview.NewIndex(c)}, "edge") {
 		t.Error("a replica counts as a successor")
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
-	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -111,20 +110,6 @@ func (f Facts) Hindrances(r Router, member Member) Hindrances {
 	return all
 }
 
-// Reported returns the hindrances that another node's own report of a router shows, treating that node as a would-be
-// successor: if it isn't a backup, that's a hindrance too. It's a cheaper but less complete Facts.Hindrances, for code
-// that runs after every message.
-func Reported(r peermsg.Router) Hindrances {
-	reported := []hindrance.Hindrance{r.Lack, r.Ineligible}
-	h := Hindrances(slicesx.Filter(reported, hindrance.Hindrance.Exists))
-	isBackup := r.State == vrrpstate.Backup
-	absenceExplained := r.Ineligible.MakesIneligible()
-	if !isBackup && !absenceExplained {
-		h = append(h, hindrance.Of(hindrance.Absent))
-	}
-	return h
-}
-
 // Objections returns the reasons why a planned step, such as haldir failover, must not move a router from one node to
 // another: either the successor wouldn't take over, or clients might be worse off there. A problem that both nodes
 // share isn't an objection. Neither is a successor whose state is unknown, because only trying can show whether it
@@ -155,17 +140,30 @@ func (f Facts) Losses(r Router, from, to Member) Hindrances {
 	after := f.Hindrances(r, to)
 	before := append(f.Hindrances(r, from), from.DownServers)
 	losses := after.Beyond(f.apartFromPanic(before, after))
-	if to.Trackers == peermsg.Unsure && from.Trackers == peermsg.Passing && !f.knownToFail(r, from, to) {
+	if to.Trackers == peermsg.Unsure && from.Trackers == peermsg.Passing && !f.FailsClients(r, from, to) {
 		losses = append(losses, hindrance.Of(hindrance.NoResult))
 	}
 	return losses
 }
 
-// knownToFail reports whether master has an outage, or lacks something that successor has. In that case, moving to a
-// successor that only might have a problem is the better choice.
-func (f Facts) knownToFail(r Router, master, successor Member) bool {
-	own := append(f.Hindrances(r, master), master.DownServers)
-	return master.Outage != "" || len(own.Beyond(f.Hindrances(r, successor))) > 0
+// FailsClients reports whether clients are already failing on a router's master in a way that they wouldn't on another
+// node: it has an outage, or lacks something that the other node has, apart from the tolerated kinds. A successor that
+// only might have a problem is then the better choice.
+func (f Facts) FailsClients(r Router, master, other Member, tolerated ...hindrance.Kind) bool {
+	own := append(f.Hindrances(r, master), master.DownServers).Tolerating(tolerated...)
+	return master.Outage != "" || len(own.Beyond(f.Hindrances(r, other))) > 0
+}
+
+// ServesNothing reports whether the masters of f.Routers have too few real servers for every one of their services.
+func (f Facts) ServesNothing() bool {
+	var services, unserved int
+	for _, r := range f.Routers {
+		master, _ := r.Master()
+		pools, _ := slicesx.Find(f.Hindrances(r, master), func(h hindrance.Hindrance) bool { return h.Is(hindrance.Pools) })
+		services += len(r.Services)
+		unserved += len(pools.Subjects.All())
+	}
+	return unserved > 0 && unserved == services
 }
 
 // apartFromPanic returns the master's hindrances, minus each service in hindrance.Pools that has a panic threshold and
