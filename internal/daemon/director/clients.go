@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/track"
 )
 
 // clients holds the evidence from the kernel on whether this node's clients are being served.
@@ -36,13 +37,30 @@ func (c *clients) inputs(v nodeview.View, h *health) clientwatch.Inputs {
 }
 
 // derive refreshes and returns the findings on whether each block's clients are being served.
-func (c *clients) derive(v nodeview.View, h *health, lacks lackRecords) map[string]clientwatch.Finding {
+func (c *clients) derive(v nodeview.View, h *health, lacks lackRecords, restarts track.Restarts) map[string]clientwatch.Finding {
 	if h.probes != nil {
 		in := c.inputs(v, h)
 		in.NoDefaultRoute = lacks.withoutDefaultRoute()
 		c.findings = in.Findings()
+		for target, tracker := range v.Checks {
+			if tracker.Weight == 0 && tracker.OfServer() && restarts.Excuses(target) {
+				c.addOutage(v, tracker)
+			}
+		}
 	}
 	return c.findings
+}
+
+// addOutage records that clients aren't served while a tracker's failure is excused; see track.Restarts.
+func (c *clients) addOutage(v nodeview.View, tracker nodeview.TrackerCheck) {
+	for _, router := range tracker.Routers {
+		if block := config.Block(router); v.Roles[router].Holds() {
+			c.findings[block] = c.findings[block].Add(clientwatch.Finding{
+				Outage: "the server is down, perhaps because a notify script is restarting it",
+				Remedy: "wait for the script; the VIP moves if the server doesn't come back",
+			})
+		}
+	}
 }
 
 // watchClients regularly reads the kernel for signs that clients are or aren't being served, and passes each report to

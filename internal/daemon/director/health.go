@@ -211,7 +211,7 @@ func (d *Director) handleCheckerMessages(first supervisor.Message) {
 // until its replacement has run the checks.
 func (d *Director) handleCheckerMessage(m supervisor.Message) error {
 	record := func(v healthcheck.Verdict) {
-		d.suspectRestart(v)
+		d.watchRestarts(v, time.Now())
 		if matters := d.health.record(v, d.env, d.alertLog); matters || d.host.desired.Newcomers[v.ID] {
 			d.markStale()
 		}

@@ -38,6 +38,8 @@ func TestProxyThatAHookRestartsKeepsTheVIP(t *testing.T) {
 				settle(700 * time.Millisecond) // the skew time
 				p.startProxy("lvs1")
 				p.killProxy("lvs2")
+				settle(noTime)
+				p.wantVerdicts("during the restart", map[string]string{"lvs2": "Not served"})
 				settle(min(test.down, test.wait))
 				if test.down < test.wait {
 					p.nodes["lvs2"].sendVerdict(listening.Target(), healthcheck.Up)
@@ -56,5 +58,22 @@ func TestScriptThatHasEndedDoesNotDelayATakeover(t *testing.T) {
 		p.killProxy("lvs1")
 		settle(700 * time.Millisecond) // the skew time
 		p.wantOnlyMaster("after the failure", "lvs2")
+	})
+}
+
+func TestRestartThatOutlastsItsScriptOnlyMovesTheVIPOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startProxies(t, false, withMasterScript(0))
+		defer p.end()
+		for _, want := range []string{"lvs1", "lvs2"} {
+			p.nodes["lvs1"].sendVerdict(drainFile.Target(), healthcheck.Down)
+			settle(700 * time.Millisecond) // the skew time
+			p.startProxy("lvs1")
+			p.killProxy("lvs2")
+			settle(5 * time.Second)
+			p.startProxy("lvs2")
+			settle(election)
+			p.wantOnlyMaster("after a restart in the background", want)
+		}
 	})
 }

@@ -27,8 +27,7 @@ type tracking struct {
 	// misdirected contains the target IDs of the trackers whose server only listens on a VIP, and so not where the
 	// tracker checks. The map is replaced, never modified.
 	misdirected map[string]bool
-	// restarts holds the failures that don't count yet because a notify script may have caused them, by target ID.
-	restarts map[string]track.Restart
+	restarts    track.Restarts
 
 	loadedAt time.Time // when the running config was loaded
 	// heldUntil is when the priorities of backups may rise again after a rollback; see holdBackups.
@@ -38,7 +37,7 @@ type tracking struct {
 }
 
 func newTracking() tracking {
-	return tracking{lacks: make(lackRecords), routes: make(defaultRoutes), restarts: make(map[string]track.Restart)}
+	return tracking{lacks: make(lackRecords), routes: make(defaultRoutes), restarts: make(track.Restarts)}
 }
 
 // firstCheckTimeout is how long after the config is loaded a router waits for a weighted tracker's first result.
@@ -51,7 +50,9 @@ func (d *Director) derivePriorities(now time.Time) (faultsChanged bool) {
 	index := d.index
 	d.watchTrackers(now)
 	states, next := d.trackerStates(now)
-	next = timex.Earlier(next, d.expireRestarts(now))
+	if len(t.restarts) > 0 {
+		next = timex.Earlier(next, t.restarts.Advance(now, d.hooks.notifier.RoleScriptsRanUntil(now)))
+	}
 	proven, added := states.Prove(index.Config, index.Routers)
 	provenChanged := added || len(proven) != len(states.Proven)
 	if provenChanged {
@@ -148,32 +149,19 @@ func (d *Director) trackerStates(now time.Time) (states desired.TrackerStates, n
 	return states, next
 }
 
-// expireRestarts forgets the restarts that are over or count as failures by now, and returns when the next one will.
-func (d *Director) expireRestarts(now time.Time) (next time.Time) {
-	for target, restart := range d.tracking.restarts {
-		countsFrom := restart.CountsFrom(d.hooks.notifier.RoleScriptsRanUntil(now))
-		if now.Before(countsFrom) && d.health.verdicts[target].Status == healthcheck.Down {
-			next = timex.Earlier(next, countsFrom)
-		} else {
-			delete(d.tracking.restarts, target)
-		}
-	}
-	return next
-}
-
-// suspectRestart remembers that a verdict takes down a tracker of something that a notify script can restart. Call it
-// before the verdict is recorded.
-func (d *Director) suspectRestart(v healthcheck.Verdict) {
-	tracker, tracked := d.index.Checks[v.ID]
-	goesDown := v.Status == healthcheck.Down && d.health.verdicts[v.ID].Status == healthcheck.Up
-	mayWatchServer := tracker.OfServer() || tracker.Kind == config.TrackScript
-	if tracked && goesDown && mayWatchServer && !tracker.Leader {
+// watchRestarts tells tracking.restarts about a verdict for something that a notify script can restart. Call it before
+// the verdict is recorded.
+func (d *Director) watchRestarts(v healthcheck.Verdict, now time.Time) {
+	tracker := d.index.Checks[v.ID]
+	switch mayWatchServer := tracker.OfServer() || tracker.Kind == config.TrackScript; {
+	case !mayWatchServer || tracker.Leader:
+	case v.Status == healthcheck.Up:
+		d.tracking.restarts.Recover(v.ID, now)
+	case v.Status == healthcheck.Down && d.health.verdicts[v.ID].Status == healthcheck.Up:
 		c := tracker.Check
 		failing := time.Duration(c.Fall-1)*max(c.Every, v.Duration) + v.Duration
-		d.tracking.restarts[v.ID] = track.Restart{
-			Began:    time.Now().Add(-failing),
-			Recovery: time.Duration(c.Rise) * c.Every,
-		}
+		ranUntil := d.hooks.notifier.RoleScriptsRanUntil(now)
+		d.tracking.restarts.Fail(v.ID, now.Add(-failing), time.Duration(c.Rise)*c.Every, ranUntil)
 	}
 }
 
