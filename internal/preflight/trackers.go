@@ -261,7 +261,7 @@ func proposeTracker(cfg *config.Config, v config.VRRP, servers localServers) str
 
 	problem := ListensOnly(s.Program, s, servers.tcp)
 	sharesPort := len(OthersOnPort(s, servers.tcp)) > 0
-	checkProcess := addTracker(v, fmt.Sprintf(`{ process = %q, every = "300ms" }`, s.Program))
+	checkProcess := addTracker(v, fmt.Sprintf(`{ process = %q }`, s.Program))
 	switch bound := s.At.Addr(); {
 	case !acceptsVIP(s, v) && sharesPort && len(v.VIPs()) > 0:
 		return problem + ": " + HowToListen(s, v.VIPs()[0], servers.tcp)

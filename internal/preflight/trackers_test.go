@@ -188,7 +188,7 @@ func TestTrackersAreProposedForUsualServers(t *testing.T) {
 			servers:  parseServers("haproxy 192.0.2.100:80"),
 			nonlocal: true,
 			want: `haproxy listens only on 192.0.2.100:80, where a port check can't reach it: ` +
-				`unless a script already checks it, add track = [{ process = "haproxy", every = "300ms" }]`,
+				`unless a script already checks it, add track = [{ process = "haproxy" }]`,
 		},
 		{
 			name:    "on the VIP, in front of a server with the same port",

@@ -86,7 +86,8 @@ func TestTrackerEffectAllowsForKeepIfAllDown(t *testing.T) {
 
 func TestLingerIsRecommendedOnlyWhereItCanWork(t *testing.T) {
 	for _, mayLinger := range []bool{true, false} {
-		text := checkTextOn(t, "lvs1", edgeBlock+"track = [{ process = 'haproxy' }]", mayLinger)
+		text := checkTextOn(t, "lvs1", edgeBlock+"track = [{ process = 'haproxy' }]\n"+
+			"[[service]]\nname = 'web'\nlisten = ['192.0.2.100:80']\nreal = [{ address = '192.0.2.11' }]", mayLinger)
 		if strings.Contains(text, "linger") != mayLinger {
 			t.Errorf("with mayLinger %v:\n%s", mayLinger, text)
 		}
@@ -101,19 +102,20 @@ func TestAdviceNamesOnlyKeysThatHelp(t *testing.T) {
 	)
 	dualStack := strings.Replace(proxy, "/24'", "/24', '2001:db8::1/64'", 1)
 	tests := map[string]struct{ text, want string }{
-		"a proxy":         {proxy, all},
-		"both families":   {dualStack, all},
-		"a process":       {edgeBlock + "track = [{ process = 'haproxy' }]", all},
+		"a proxy":         {proxy, "preempt_delay keep_if_all_down"},
+		"both families":   {dualStack, "preempt_delay keep_if_all_down"},
+		"a process":       {edgeBlock + "track = [{ process = 'haproxy' }]", "preempt_delay keep_if_all_down"},
 		"the quick start": {proxy + "linger = '30s'\npreempt_delay = '30s'\nkeep_if_all_down = true", ""},
 		"a gateway":       {edgeBlock, "preempt_delay"},
 		"a service":       {edgeBlock + service, "preempt_delay"},
+		"and a server":    {proxy + service, all},
 		"with the sync":   {edgeBlock + service + "[connection_sync]\ninterface = 'eth0'\nid = 1", "preempt_delay"},
 		"a name server":   {edgeBlock + "track = [{ check = { type = 'dns', port = 53 } }]", "preempt_delay keep_if_all_down"},
 		"peers":           {proxy + "peers = ['192.0.2.1', '192.0.2.2']", "preempt_delay keep_if_all_down"},
 		"units":           {proxy + "units = ['a.service']", "preempt_delay keep_if_all_down"},
-		"no preemption":   {proxy + "preempt = false", "linger keep_if_all_down"},
+		"no preemption":   {proxy + "preempt = false", "keep_if_all_down"},
 		"an owner":        {strings.Replace(edgeBlock, "150", "255", 1), ""},
-		"a weight":        {edgeBlock + "track = [{ process = 'haproxy', weight = -60 }]", "linger"},
+		"a weight":        {edgeBlock + "track = [{ process = 'haproxy', weight = -60 }]", ""},
 		"a leader":        {edgeBlock + "track = [{ check = { port = 8008 }, leader = true }]", ""},
 		"BIRD":            {edgeBlock + "track = [{ process = 'bird' }]", "preempt_delay"},
 	}
