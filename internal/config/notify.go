@@ -45,3 +45,7 @@ func (n *Notify) hasRoleScript() bool {
 	hasScript := func(state string) bool { return n.On[state].Command != nil }
 	return n != nil && slices.ContainsFunc([]string{"master", "backup", "fault", "any"}, hasScript)
 }
+
+// MayStartServers reports whether a virtual router has units or scripts, which may set the host up for clients only once
+// this node is master. What a backup lacks then says little about what it would lack as master.
+func (c *Config) MayStartServers(v VRRP) bool { return len(v.Units) > 0 || c.RunsRoleScript(v) }

@@ -63,10 +63,11 @@ type Ports struct {
 	Used []string
 	// Reached lists those of Listening.Alternatives that have had a client, on any node. The daemon fills it in too.
 	Reached []string
-	// Needed lists the ports that every node has to serve. Inspect lists the web ports that are redirected to a tracked
-	// server, and the daemon adds those on which such a server has had clients and still listens. Missing lists those
-	// in Input.Needed that have neither a listener nor a redirect here.
+	// Needed lists the ports in Input.Needed that have a listener here, and Missing those that have neither that nor a
+	// redirect. Needed also has the web ports that are redirected to a tracked server.
 	Needed, Missing []string
+	// Hung lists the ports whose server has stopped accepting connections. The daemon fills it in.
+	Hung []string
 	// Incomplete is set if the firewall test was inconclusive for any port.
 	Incomplete bool
 	// Doubt says why the firewall test was inconclusive for one of the block's services. It's empty if every service
@@ -139,7 +140,7 @@ func (e *examination) portsByBlock() map[string]Ports {
 			all[v.Name] = p
 		}
 		if p, tracks := all[v.Name]; tracks {
-			p.Missing = e.missingPorts(v)
+			e.addNeededPorts(&p, v)
 			all[v.Name] = p
 		}
 	}
@@ -152,14 +153,14 @@ func (e *examination) portsByBlock() map[string]Ports {
 	return all
 }
 
-// missingPorts returns the ports that clients use on another node, but on which nothing listens at the block's VIPs
-// here. It returns nil while a tracked server doesn't listen at all, which is for its tracker to report.
-func (e *examination) missingPorts(v config.VRRP) []string {
+// addNeededPorts sorts the ports that clients use into p.Needed and p.Missing. It leaves them out while a tracked
+// server doesn't listen at all, which is for its tracker to report, and on a backup that may start listening later.
+func (e *examination) addNeededPorts(p *Ports, v config.VRRP) {
 	needed := e.Needed[v.Name]
 	isDown := func(s trackedServer) bool { return !e.listens(s.protocol, s.at) }
 	compares := len(needed) > 0 && len(TrackedPorts(e.Config, v)) > 0
 	if !compares || slices.ContainsFunc(trackedServers(e.Config, v), isDown) {
-		return nil
+		return
 	}
 	vips := e.clientAddresses(v)
 	listening := make(map[string]bool)
@@ -168,8 +169,15 @@ func (e *examination) missingPorts(v config.VRRP) []string {
 			listening[PortName(l.At.Port(), l.Protocol)] = true
 		}
 	}
-	missing := slicesx.Filter(needed, func(port string) bool { return !listening[port] && !e.mayRedirect(v, port) })
-	return missing[:min(len(missing), maxPorts)]
+	mayStartLater := e.Config.MayStartServers(v) && !slices.ContainsFunc(vips, e.hasAddress)
+	for _, port := range needed[:min(len(needed), maxPorts)] {
+		switch {
+		case listening[port]:
+			p.AddNeeded(port)
+		case !mayStartLater && !e.mayRedirect(v, port):
+			p.Missing = append(p.Missing, port)
+		}
+	}
 }
 
 // decisive returns the requests that count when we decide whether a port is open. It leaves out requests to an "also"

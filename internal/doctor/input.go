@@ -27,7 +27,7 @@ type Input struct {
 	Segment *facts.Segment
 	// Reached holds the VIPs and TCP ports to which any node has seen a client connect. Only Inspect uses it.
 	Reached map[netip.AddrPort]bool
-	// Needed holds the other nodes' Ports.Needed, by block name. Only Inspect uses it.
+	// Needed lists the ports that clients use, by block name. Only Inspect uses it.
 	Needed map[string][]string
 	// Before is Inspection.Ports of the last inspection. Only Inspect uses it.
 	Before map[string]Ports

@@ -7,10 +7,11 @@ import (
 
 // row holds everything that follows from a kind.
 type row struct {
-	class class
-	level level
-	cause string // an api.Cause
-	words func(Hindrance) string
+	class  class
+	level  level
+	effect Effect
+	cause  string // an api.Cause
+	words  func(Hindrance) string
 }
 
 type class uint8
@@ -28,39 +29,63 @@ const (
 	failure
 )
 
+// Effect says how a kind counts when a master compares its faults with those of its successor.
+type Effect uint8
+
+// The effects. Each of them keeps the VIP from a successor, unless the master has the same fault.
+const (
+	// Blocks has no other effect.
+	Blocks Effect = iota + 1
+	// Inferred is like Blocks, except that a Declared fault on the master outweighs it. So do the next two.
+	Inferred
+	// Moves makes a master hand over.
+	Moves
+	// MovesOnce is like Moves, but a backup can't always tell that it has the fault, so the VIP may take it along.
+	MovesOnce
+	// Declared is a failure that the config defines. It makes a master hand over too, and nothing outweighs it.
+	Declared
+)
+
+// Effect returns the effect of a kind.
+func (k Kind) Effect() Effect { return cmp.Or(kinds[k].effect, Blocks) }
+
 var kinds = map[Kind]row{
-	Stopped:     {ineligible, failure, "stopped", says("haldir is stopped")},
-	Maintenance: {ineligible, warning, "maintenance", detail},
-	Starting:    {ineligible, warning, "starting", notChecked},
-	NotLeader:   {ineligible, warning, "leader", says("not the leader")},
-	Tracker:     {ineligible, failure, "tracker", detail},
-	Removed:     {ineligible, warning, "configuration", detail},
-	Absent:      {ineligible, failure, "network", detail},
-	Unheard:     {ineligible, failure, "silent", detail},
-	Silent:      {ineligible, failure, "silent", detail},
-	Vanished:    {ineligible, failure, "silent", detail},
-	Outdated:    {ineligible, failure, "starting", detail},
-	Truncated:   {ineligible, failure, "configuration", detail},
+	Stopped:     {ineligible, failure, Blocks, "stopped", says("haldir is stopped")},
+	Maintenance: {ineligible, warning, Blocks, "maintenance", detail},
+	Starting:    {ineligible, warning, Blocks, "starting", notChecked},
+	NotLeader:   {ineligible, warning, Blocks, "leader", says("not the leader")},
+	Tracker:     {ineligible, failure, Blocks, "tracker", detail},
+	Removed:     {ineligible, warning, Blocks, "configuration", detail},
+	Absent:      {ineligible, failure, Blocks, "network", detail},
+	Unheard:     {ineligible, failure, Blocks, "silent", detail},
+	Silent:      {ineligible, failure, Blocks, "silent", detail},
+	Vanished:    {ineligible, failure, Blocks, "silent", detail},
+	Outdated:    {ineligible, failure, Blocks, "starting", detail},
+	Truncated:   {ineligible, failure, Blocks, "configuration", detail},
 
-	Host:          {lack, failure, "host", detail},
-	Address:       {lack, failure, "host", detail},
-	ServerDown:    {lack, failure, "tracker", areDown},
-	ServerNeverUp: {lack, failure, "tracker", withPredicate("was never up", "were never up")},
-	TrackerDown:   {lack, warning, "tracker", areDown},
-	NoResult:      {lack, warning, "tracker", says("a tracker has no result")},
-	UnitFailed:    {lack, failure, "resource", detail},
-	UnitStopped:   {lack, failure, "resource", withPredicate("was stopped", "were stopped")},
-	UnitElsewhere: {lack, failure, "resource", detail},
-	FailedBefore:  {lack, failure, "resource", detail},
-	Pools:         {lack, failure, "real-servers", detail},
-	Unchecked:     {lack, warning, "starting", detail},
-	Firewall:      {lack, failure, "firewall", before("the firewall closes")},
-	NotListening:  {lack, failure, "host", before("nothing listens on")},
-	TooOld:        {lack, failure, "host", detail},
+	Host:          {lack, failure, Blocks, "host", detail},
+	Address:       {lack, failure, Inferred, "host", detail},
+	ServerDown:    {lack, failure, Blocks, "tracker", areDown},
+	ServerNeverUp: {lack, failure, Blocks, "tracker", withPredicate("was never up", "were never up")},
+	TrackerDown:   {lack, warning, Declared, "tracker", areDown},
+	NoResult:      {lack, warning, Moves, "tracker", says("a tracker has no result")},
+	UnitFailed:    {lack, failure, Blocks, "resource", detail},
+	UnitStopped:   {lack, failure, Blocks, "resource", withPredicate("was stopped", "were stopped")},
+	UnitElsewhere: {lack, failure, Blocks, "resource", detail},
+	FailedBefore:  {lack, failure, Blocks, "resource", detail},
+	Pools:         {lack, failure, Inferred, "real-servers", detail},
+	Unchecked:     {lack, warning, Inferred, "starting", detail},
+	Firewall:      {lack, failure, MovesOnce, "firewall", before("the firewall closes")},
+	NotListening:  {lack, failure, Moves, "host", before("nothing listens on")},
+	Hangs:         {lack, failure, Moves, "traffic", before("the server has stopped accepting connections on")},
+	NoRoute:       {lack, failure, Moves, "network", before("there's no")},
+	NoCarrier:     {lack, failure, Moves, "network", before("the link is down to")},
+	TooOld:        {lack, failure, Inferred, "host", detail},
 
-	LastResort:   {drawback, failure, "host", detail},
-	OtherConfig:  {drawback, warning, "configuration", detail},
-	ClaimsToLead: {drawback, failure, "leader", detail},
+	LastResort:   {drawback, failure, Blocks, "host", detail},
+	OtherConfig:  {drawback, warning, Inferred, "configuration", detail},
+	Weighted:     {drawback, warning, Inferred, "tracker", says("a tracker has lowered the priority")},
+	ClaimsToLead: {drawback, failure, Blocks, "leader", detail},
 }
 
 // IsWarning reports whether a node with a hindrance of this kind may still be healthy. That's never true of a kind from

@@ -37,7 +37,7 @@ type Lack struct {
 	Tried bool `json:"tried,omitempty"`
 	// Minor is true if most clients are served despite the lack. Such a lack affects only the priority.
 	Minor bool `json:"minor,omitempty"`
-	// DefaultRoute is the IP family whose default route the host has lost, or zero for any other lack.
+	// DefaultRoute is set in a lack that 0.13.0 saved for a lost default route, which doesn't lower the priority.
 	DefaultRoute vrrp.Family `json:"default_route,omitempty"`
 }
 
@@ -57,15 +57,13 @@ type LackRecord struct {
 	ended    time.Time // when the last lack stopped counting; zero if none has
 }
 
-// Patience is how long a lack has to last before it counts, and how long it then has to be gone before it stops.
-type Patience struct{ Begin, End time.Duration }
-
-// See records what a host lacks now.
-func (r *LackRecord) See(now time.Time, found Lack, patience Patience) {
+// See records what a host lacks now. patience is how long a lack has to last before it counts, and how long it then
+// has to be gone before it stops.
+func (r *LackRecord) See(now time.Time, found Lack, patience time.Duration) {
 	before := r.debounce.Status()
 	r.Lack = found
 	r.latest = cmp.Or(found.What, r.latest)
-	r.debounce.DownDelay = patience.Begin
+	r.debounce.DownDelay = patience
 	healthy := found.What == ""
 	r.debounce.See(now, healthy)
 
@@ -79,7 +77,7 @@ func (r *LackRecord) See(now time.Time, found Lack, patience Patience) {
 	case begins && flaps:
 		r.debounce.UpDelay = flapTime
 	case begins:
-		r.debounce.UpDelay = patience.End
+		r.debounce.UpDelay = patience
 	}
 }
 

@@ -40,6 +40,8 @@ type Host interface {
 	Addresses(ctx context.Context) ([]netif.PresentAddress, error)
 	// RouteTo returns the route that the kernel chooses for an address.
 	RouteTo(ctx context.Context, to netip.Addr) (netif.Route, error)
+	// SourceTables returns the routing tables that rules select for packets from the given addresses.
+	SourceTables(ctx context.Context, from []netip.Addr) ([]netif.SourceTable, error)
 	// IPVS returns a handle for the kernel's IPVS. A node without services doesn't use it, so its kernel doesn't have
 	// to support IPVS.
 	IPVS() IPVS

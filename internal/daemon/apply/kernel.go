@@ -78,6 +78,10 @@ func (k *Kernel) RouteTo(ctx context.Context, to netip.Addr) (netif.Route, error
 	return netif.RouteTo(ctx, to, netip.Addr{})
 }
 
+func (k *Kernel) SourceTables(ctx context.Context, from []netip.Addr) ([]netif.SourceTable, error) {
+	return netif.SourceTables(ctx, from)
+}
+
 func (k *Kernel) Counters(ctx context.Context, keys []ipvsctl.ServiceKey) (ipvsctl.LiveTable, error) {
 	return k.counters.ReadServices(ctx, keys)
 }

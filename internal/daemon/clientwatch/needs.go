@@ -1,7 +1,6 @@
 package clientwatch
 
 import (
-	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -10,12 +9,16 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 const (
 	// needMemory is how long a port stays needed after its last client. It has to outlast a quiet night, because that's
 	// when operators hand over.
 	needMemory = 24 * time.Hour
+	// heardMemory is how long a backup keeps a port that the master no longer reports. A master that has just started
+	// needs a moment to learn the ports from the backup.
+	heardMemory = 30 * time.Second
 	// minSightings is how often we must have seen clients on a port before it's needed, since once may be a scan.
 	minSightings = 2
 	// firstEphemeral is the lowest port that the kernel picks by default. An RPC or FTP server that leaves the choice
@@ -23,14 +26,20 @@ const (
 	firstEphemeral = 32768
 )
 
-// needs finds the ports on which every node has to listen: those that have clients here, and that belong to a process
-// that a tracker checks. Any other port may be meant for the master only, because a unit or a hook starts its server
-// there. The zero value is ready to use.
+// needs finds the ports on which every node has to listen, because clients use them. That knowledge travels with the
+// VIP: the master learns it from its connections, backups copy it, and a node that has just started gets it from any
+// other. The zero value is ready to use.
 type needs struct {
 	sightings map[netip.AddrPort]sightings // by VIP and port
-	// processes caches facts.ListeningProcesses for as long as the host's listeners stay the same.
-	processes []facts.Process
-	listeners []facts.Listener
+	ports     map[blockPort]need
+	heard     bool // another node has reported its ports
+}
+
+type blockPort struct{ block, port string }
+
+type need struct {
+	confirmed time.Time // when this node last saw a client, or heard the master report the port
+	served    bool      // this node has listened on it since it became master
 }
 
 // sightings counts the requests to one VIP and port, and the inspections that found an open connection to it.
@@ -44,54 +53,81 @@ func (n *needs) see(now time.Time, at netip.AddrPort, count int) {
 	if n.sightings == nil {
 		n.sightings = make(map[netip.AddrPort]sightings)
 	}
-	n.sightings[at] = sightings{count: min(n.sightings[at].count+count, minSightings), last: now}
+	if now.Sub(n.sightings[at].last) > needMemory {
+		delete(n.sightings, at)
+	}
+	n.sightings[at] = sightings{count: n.sightings[at].count + count, last: now}
 }
 
-// addTo fills in each block's needed ports in all, and forgets those that have had no client for needMemory. listeners
-// are this host's listening sockets.
-func (n *needs) addTo(all map[string]doctor.Ports, now time.Time, c *config.Config, listeners []facts.Listener) {
-	maps.DeleteFunc(n.sightings, func(_ netip.AddrPort, s sightings) bool { return now.Sub(s.last) > needMemory })
-	if len(n.sightings) == 0 {
-		return
+// hear copies what the other nodes report, and returns the needed ports by block name.
+func (n *needs) hear(now time.Time, peers FromPeers) map[string][]string {
+	if n.ports == nil {
+		n.ports = make(map[blockPort]need)
 	}
-	if !slices.Equal(listeners, n.listeners) {
-		n.listeners = listeners
-		n.processes = facts.ListeningProcesses()
-	}
-	endpoints := slices.SortedFunc(maps.Keys(n.sightings), netip.AddrPort.Compare)
-	allVIPs := c.VIPs()
-	for _, v := range c.Blocks() {
-		p, compared := all[v.Name]
-		if !compared {
-			continue
-		}
-		vips := v.VIPs()
-		for _, at := range endpoints {
-			hasClients := n.sightings[at].count >= minSightings && slices.Contains(vips, at.Addr())
-			if hasClients && n.isTrackedServer(at, doctor.TrackedPorts(c, v), allVIPs) {
-				p.AddNeeded(doctor.PortName(at.Port(), "tcp"))
+	for block, ports := range peers.Needed {
+		for _, port := range ports {
+			if peers.HasMaster[block] || !n.heard {
+				n.ports[blockPort{block, port}] = need{confirmed: now}
 			}
 		}
-		all[v.Name] = p
+	}
+	n.heard = n.heard || len(peers.Needed) > 0
+	all := make(map[string][]string)
+	for key, need := range n.ports {
+		age := now.Sub(need.confirmed)
+		if age > needMemory || (peers.HasMaster[key.block] && age > heardMemory) {
+			delete(n.ports, key)
+		} else {
+			all[key.block] = append(all[key.block], key.port)
+		}
+	}
+	for _, ports := range all {
+		slices.Sort(ports)
+	}
+	return all
+}
+
+// learn updates the needed ports of the blocks that this node holds, both here and in all. listeners are this host's
+// listening sockets.
+func (n *needs) learn(all map[string]doctor.Ports, held map[string]bool, c *config.Config, listeners []facts.Listener) {
+	for at, seen := range n.sightings {
+		if seen.count < minSightings {
+			continue
+		}
+		delete(n.sightings, at)
+		for _, v := range c.Blocks() {
+			if held[v.Name] && slices.Contains(v.VIPs(), at.Addr()) && listensOnBackups(at, listeners, c.VIPs()) {
+				key := blockPort{v.Name, doctor.PortName(at.Port(), "tcp")}
+				n.ports[key] = need{confirmed: seen.last, served: true}
+				p := all[v.Name]
+				p.AddNeeded(key.port)
+				all[v.Name] = p
+			}
+		}
+	}
+	for key, need := range n.ports {
+		p := all[key.block]
+		need.served = held[key.block] && (need.served || slices.Contains(p.Needed, key.port))
+		n.ports[key] = need
+		// If the master itself stops listening, the operator is retiring the port.
+		if need.served && slices.Contains(p.Missing, key.port) {
+			delete(n.ports, key)
+			p.Missing = slicesx.Filter(p.Missing, func(port string) bool { return port != key.port })
+			all[key.block] = p
+		}
 	}
 }
 
-// isTrackedServer reports whether one process listens both on a tracked port and at the given VIP and port, and would
-// do so on a backup too.
-func (n *needs) isTrackedServer(at netip.AddrPort, tracked []uint16, vips []netip.Addr) bool {
-	isTracked := func(bound netip.AddrPort) bool { return slices.Contains(tracked, bound.Port()) }
-	isWildcard := func(bound netip.AddrPort) bool { return bound.Port() == at.Port() && bound.Addr().IsUnspecified() }
-	isOwn := func(bound netip.AddrPort) bool {
-		return bound.Port() == at.Port() && !slices.Contains(vips, bound.Addr())
-	}
-	return at.Port() < firstEphemeral && slices.ContainsFunc(n.processes, func(p facts.Process) bool {
-		if !slices.ContainsFunc(p.Listens, isTracked) {
-			return false
-		}
-		// A server with a socket for each of the host's addresses, such as BIND, may only bind a VIP once it arrives.
-		bindsOnlyVIPs := slices.Contains(p.Listens, at) && !slices.ContainsFunc(p.Listens, isOwn)
-		return slices.ContainsFunc(p.Listens, isWildcard) || (bindsOnlyVIPs && bindsAbsentAddresses(at.Addr()))
+// listensOnBackups reports whether a server that listens at a VIP and port would do so without the VIP too. One with a
+// socket for each of the host's addresses, such as BIND, may only bind a VIP once it arrives.
+func listensOnBackups(at netip.AddrPort, listeners []facts.Listener, vips []netip.Addr) bool {
+	onPort := slicesx.Filter(listeners, func(l facts.Listener) bool {
+		return l.Protocol == "tcp" && l.At.Port() == at.Port()
 	})
+	isWildcard := func(l facts.Listener) bool { return l.At.Addr().IsUnspecified() }
+	onlyVIPs := !slices.ContainsFunc(onPort, func(l facts.Listener) bool { return !slices.Contains(vips, l.At.Addr()) })
+	anywhere := slices.ContainsFunc(onPort, isWildcard) || (onlyVIPs && bindsAbsentAddresses(at.Addr()))
+	return at.Port() < firstEphemeral && anywhere
 }
 
 // bindsAbsentAddresses reports whether a server on this host can bind a VIP that the host doesn't hold.

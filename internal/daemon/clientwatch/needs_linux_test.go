@@ -60,27 +60,35 @@ func TestPortsWithClientsAreNeededForADay(t *testing.T) {
 	}
 }
 
-func TestOnlyATrackedProcessHasToListenOnEveryNode(t *testing.T) {
-	n := needs{processes: []facts.Process{process(false, 80, 5432, 43905), process(false, 6379)}}
-	for port, want := range map[uint16]bool{80: true, 5432: true, 6379: false, 25: false, 43905: false} {
-		at := netip.AddrPortFrom(vip.Addr(), port)
-		if got := n.isTrackedServer(at, []uint16{80}, nil); got != want {
-			t.Errorf("port %d: %v, want %v", port, got, want)
-		}
-	}
-}
-
 func TestServerThatBindsEachAddressNeedNotListenOnAbsentVIPs(t *testing.T) {
-	dns, web := netip.AddrPortFrom(vip.Addr(), 53), netip.AddrPortFrom(vip.Addr(), 443)
-	n := needs{processes: []facts.Process{{Listens: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:53"), dns, web}}}}
+	on := func(address netip.Addr, port uint16) facts.Listener {
+		return facts.Listener{Protocol: "tcp", At: netip.AddrPortFrom(address, port)}
+	}
+	anywhere, loopback := netip.IPv4Unspecified(), netip.MustParseAddr("127.0.0.1")
+	all := []facts.Listener{on(loopback, 53), on(vip.Addr(), 53), on(vip.Addr(), 443), on(anywhere, 80), on(anywhere, 43905)}
 	testenv.NewNetns(t).Do(t, func() {
 		testenv.Must(t, os.WriteFile("/proc/sys/net/ipv4/ip_nonlocal_bind", []byte("1"), 0))
-		for at, want := range map[netip.AddrPort]bool{dns: false, web: true} {
-			if got := n.isTrackedServer(at, []uint16{53}, []netip.Addr{vip.Addr()}); got != want {
-				t.Errorf("%s: %v, want %v", at, got, want)
+		for port, want := range map[uint16]bool{53: false, 443: true, 80: true, 43905: false} {
+			if got := listensOnBackups(on(vip.Addr(), port).At, all, []netip.Addr{vip.Addr()}); got != want {
+				t.Errorf("port %d: %v, want %v", port, got, want)
 			}
 		}
 	})
+}
+
+// The other node has rebooted, so this one may be all that remembers a port.
+func TestMasterKeepsAPortThatItNeverServedButNotOneThatItRetires(t *testing.T) {
+	d := newDatabase(t)
+	now := time.Now()
+	d.ports(now, FromPeers{Needed: map[string][]string{"edge": {"5432/tcp", "6379/tcp"}}})
+	testenv.Must(t, d.listeners[5432].Close())
+	backup := FromPeers{Needed: map[string][]string{"edge": {"5432/tcp"}}}
+	for range 4 {
+		now = now.Add(time.Hour)
+		if p := d.ports(now, backup); !slices.Equal(p.Missing, []string{"6379/tcp"}) || len(p.Needed) > 0 {
+			t.Fatalf("%q are needed and %q are missing, want only 6379/tcp missing", p.Needed, p.Missing)
+		}
+	}
 }
 
 func TestPortsThatAnotherNodeNeedsAreMissingUnlessTheServerIsDown(t *testing.T) {

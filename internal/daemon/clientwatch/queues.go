@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -32,6 +33,7 @@ type queueWatch struct {
 	nextRead time.Time                  // the earliest time to list the connections again
 	// overloaded lists the ports whose servers keep clients waiting but don't hang.
 	overloaded []uint16
+	hung       map[string][]string // see doctor.Ports.Hung; by block name
 }
 
 // queue is what an inspection found out about a listener's accept queue.
@@ -49,7 +51,7 @@ type queue struct {
 // last. It's Closed if the server hangs, and Doubtful if it may be at its connection limit. It ignores errors, because
 // without tcp_diag the trackers are all the evidence there is.
 func (w *queueWatch) examine(ctx context.Context, now time.Time, c *config.Config) []doctor.ClientPort {
-	w.overloaded = nil
+	w.overloaded, w.hung = nil, nil
 	if now.Before(w.nextRead) {
 		return nil
 	}
@@ -89,6 +91,7 @@ type queueReading struct {
 func (w *queueWatch) judge(c *config.Config, r queueReading) (all []doctor.ClientPort) {
 	before := w.queues
 	w.queues = make(map[tcpconn.Listener]queue)
+	w.hung = make(map[string][]string)
 	var waiting []tcpconn.Listener
 	stuck := make(map[tcpconn.Listener]bool)
 	for l, load := range r.loads {
@@ -125,26 +128,22 @@ func (w *queueWatch) judge(c *config.Config, r queueReading) (all []doctor.Clien
 		}
 		for _, block := range q.blocks {
 			all = append(all, describeQueue(block, l.Port, q.hangs))
+			if q.hangs {
+				w.hung[block] = slicesx.Include(w.hung[block], doctor.PortName(l.Port, "tcp"))
+			}
 		}
 	}
 	return all
 }
 
 // waitingBlocks returns the names of the blocks that have clients in the accept queue of a port. It leaves out blocks
-// with services, whose clients are meant to reach the real servers. On a tracked port, any connection counts.
+// with services, whose clients are meant to reach the real servers. On a tracked port, any connection counts, even
+// the tracker's own, so that a backup's hang shows too.
 func waitingBlocks(c *config.Config, port uint16, load *tcpconn.Load) (names []string) {
 	for _, v := range c.Blocks() {
-		waiting, isClient := false, false
-		for _, vip := range v.VIPs() {
-			client, waits := load.Waiting[vip]
-			waiting = waiting || waits
-			isClient = isClient || client
-		}
-		if !waiting || doctor.HasServices(c, v) {
-			continue
-		}
-		tracked := slices.Contains(doctor.TrackedPorts(c, v), port)
-		if tracked || (isClient && !doctor.IsAdministrative(c, port)) {
+		isClient := slices.ContainsFunc(v.VIPs(), func(vip netip.Addr) bool { return load.Waiting[vip] })
+		hasClients := isClient && !doctor.HasServices(c, v) && !doctor.IsAdministrative(c, port)
+		if hasClients || slices.Contains(doctor.TrackedPorts(c, v), port) {
 			names = append(names, v.Name)
 		}
 	}

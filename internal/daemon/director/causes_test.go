@@ -98,7 +98,11 @@ var Incidents = []Incident{
 	seenByBoth("a closed backup", proxies, lostBackup(api.CauseFirewall, "ports on lvs2"),
 		func(_, two *machine) { two.portClosed.Store(true) }),
 	seenByBoth("a closed master", proxies, failedMaster(api.CauseTraffic, "failover on lvs1"),
-		func(one, _ *machine) { one.portClosed.Store(true) }),
+		func(one, two *machine) { // it would hand over if the move weren't forced
+			one.portClosed.Store(true)
+			settle(20 * time.Second)
+			_, _ = two.node.director.backend.Failover(two.site.Context(), api.FailoverRequest{Force: true})
+		}),
 	seenByBoth("dead real servers", setup{withPool}, failedMaster(api.CauseRealServers, "fix the real servers"),
 		func(one, two *machine) {
 			one.poolEmpty.Store(true)

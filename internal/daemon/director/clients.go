@@ -37,10 +37,10 @@ func (c *clients) inputs(v nodeview.View, h *health) clientwatch.Inputs {
 }
 
 // derive refreshes and returns the findings on whether each block's clients are being served.
-func (c *clients) derive(v nodeview.View, h *health, lacks lackRecords, restarts track.Restarts) map[string]clientwatch.Finding {
+func (c *clients) derive(v nodeview.View, h *health, restarts track.Restarts) map[string]clientwatch.Finding {
 	if h.probes != nil {
 		in := c.inputs(v, h)
-		in.NoDefaultRoute = lacks.withoutDefaultRoute()
+		in.NoDefaultRoute = v.Reach.Vanished
 		c.findings = in.Findings()
 		for target, tracker := range v.Checks {
 			if tracker.Weight == 0 && tracker.OfServer() && restarts.Excuses(target) {

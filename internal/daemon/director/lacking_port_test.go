@@ -36,7 +36,7 @@ func TestVIPLeavesANewMasterThatLacksAPort(t *testing.T) {
 		"a port without clients": {
 			doctor.Ports{Open: []string{"9100/tcp"}}, doctor.Ports{Closed: []string{"9100/tcp"}}, 0, restart, "lvs2",
 		},
-		"closed on the master": {complete, closed, time.Minute, restart, "lvs2"},
+		"closed on the master": {complete, closed, time.Minute, restart, "lvs1"},
 		"the proxy stays down": {complete, closed, 0, func(p proxyPair) { p.killProxy("lvs1") }, "lvs2"},
 		"a forced failover": {complete, missing, 0, func(p proxyPair) {
 			_, _ = p.nodes["lvs1"].director.backend.Failover(p.Context(), api.FailoverRequest{Force: true})

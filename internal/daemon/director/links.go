@@ -24,6 +24,8 @@ type links struct {
 	synced bool              // the initial list of interfaces is complete
 	events chan netif.Event  // kernel events that the loop hasn't handled yet
 	unsent map[string]bool   // the interfaces whose state has to be sent to the speaker
+	// addresses holds the host's own addresses that are in a network with other hosts.
+	addresses map[netif.Address]bool
 }
 
 func newLinks() links {
@@ -34,6 +36,8 @@ func newLinks() links {
 		dummy:  make(map[string]bool),
 		events: make(chan netif.Event, batchLimit),
 		unsent: make(map[string]bool),
+
+		addresses: make(map[netif.Address]bool),
 	}
 }
 
@@ -103,6 +107,11 @@ func (d *Director) handleLinkEvents(first netif.Event) {
 		}
 		if e.Kind == netif.AddressGone && len(d.index.Holders[e.Address.Prefix.Addr()]) > 0 {
 			d.host.applier.Kick() // a master may have relied on someone else's copy of this VIP
+		}
+		if own := e.Address.Prefix; e.Kind == netif.AddressNew && own.Addr().IsGlobalUnicast() && !own.IsSingleIP() {
+			d.links.addresses[e.Address.Address] = true
+		} else if e.Kind == netif.AddressGone {
+			delete(d.links.addresses, e.Address.Address)
 		}
 		link := latest[e.Link.Name]
 		link.add(e)

@@ -124,13 +124,19 @@ var principles = map[string]principle{
 	},
 	"preference needs a successor that is as good": {
 		// A stop cannot be refused, and in a peak the master's own tracker is down.
-		concerns: func(l row) bool { return !(l.second.name == "restart" && l.first.on == onBackup) && !l.has("peak") },
-		holds:    func(l row) bool { return !l.worsened },
+		concerns: func(l row) bool {
+			backupIsFaulty := l.first.on == onBackup || (l.first.name == "closed port" && l.between == "lvs2")
+			return !(l.second.name == "restart" && backupIsFaulty) && !l.has("peak")
+		},
+		holds: func(l row) bool { return !l.worsened },
 		exceptions: []exception{
 			ownerReturns, noMessages,
 			{"the stop of the only node that serves", stopsLastNode},
+			{"a weight, which outweighs a closed port", func(l row) bool {
+				return l.first.String() == "closed port" && secondIs("minor fault")(l)
+			}},
 			{"the owner, until it fails again", func(l row) bool {
-				return l.setup.has(withOwner) && secondIs("slow twice")(l)
+				return l.setup.has(withOwner) && (secondIs("slow twice")(l) || l.first.String() == "closed port")
 			}},
 			{"a closed port, and only a script", func(l row) bool {
 				return l.setup.has(withScript) && l.has("closed port")
@@ -177,7 +183,7 @@ var principles = map[string]principle{
 		concerns: func(l row) bool { return l.setup.has(withDelay) && secondIs("three stalls")(l) },
 		// Away, back and away; and back after the delay.
 		holds:      func(l row) bool { return l.moves <= 4 },
-		exceptions: []exception{{"the other node cannot serve", func(l row) bool { return l.has("server dies") }}},
+		exceptions: []exception{{"the other node cannot serve", func(l row) bool { return l.has("server dies", "closed port") }}},
 	},
 	"a pause that the backup tolerates moves nothing": {
 		// As a backup, the owner waits for less than the pause.

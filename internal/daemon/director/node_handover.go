@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/linger"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
 // handoverNode implements handover.Node, through which the handover procedures reach the director from outside the
@@ -56,9 +57,9 @@ func (n handoverNode) CountConnections(ctx context.Context, routers []config.VRR
 	return countByRouter(ctx, n.d.Host, n.d.reloader.State().Config, routers)
 }
 
-func (n handoverNode) Resign(ctx context.Context, routers []string) error {
-	recordNothing := func() {}
-	return n.request(ctx, speaker.KindHandover, routers, recordNothing)
+func (n handoverNode) Resign(ctx context.Context, routers []string, by peermsg.Initiator) error {
+	record := func() { n.d.elections.Cede(routers, by, time.Now()) }
+	return n.request(ctx, speaker.KindHandover, routers, record)
 }
 
 func (n handoverNode) Reclaim(ctx context.Context, routers []string) error {

@@ -19,13 +19,13 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// reach is what the checks of the real servers show on one node.
-type reach string
+// poolReach is what the checks of the real servers show on one node.
+type poolReach string
 
 const (
-	reachesAll  reach = ""
-	reachesNone reach = "fail"
-	timesOut    reach = "have no result yet" // they will fail, but the node has just started
+	reachesAll  poolReach = ""
+	reachesNone poolReach = "fail"
+	timesOut    poolReach = "have no result yet" // they will fail, but the node has just started
 )
 
 // filterServers makes the real servers refuse one node, or accept it again.
@@ -40,7 +40,7 @@ func (s *simulation) filterServers(n *simulatedNode) {
 	n.other.maintenanceKnown = false
 }
 
-func (s *simulation) setReach(n *simulatedNode, next reach) {
+func (s *simulation) setReach(n *simulatedNode, next poolReach) {
 	if n.reach == next {
 		return
 	}

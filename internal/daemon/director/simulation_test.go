@@ -112,7 +112,7 @@ type simulatedNode struct {
 	slow   bool     // its checks have had no result since it booted
 
 	servers []string // the IDs of the checks of its real servers
-	reach   reach
+	reach   poolReach
 
 	runs, file version
 	ran        []version

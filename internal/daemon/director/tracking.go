@@ -18,7 +18,6 @@ type tracking struct {
 	priorities map[string]track.EffectivePriority           // by virtual router name
 	links      map[desired.InterfaceTracker]*track.Debounce // applies each interface tracker's up and down delays
 	lacks      lackRecords
-	routes     defaultRoutes
 	// proven contains the trackers that have been up on this node at least once since they were configured; see
 	// desired.TrackerStates.Factor. It's saved in the health cache, because it has to survive a crash or a reboot. The
 	// map is replaced, never modified.
@@ -37,7 +36,7 @@ type tracking struct {
 }
 
 func newTracking() tracking {
-	return tracking{lacks: make(lackRecords), routes: make(defaultRoutes), restarts: make(track.Restarts)}
+	return tracking{lacks: make(lackRecords), restarts: make(track.Restarts)}
 }
 
 // firstCheckTimeout is how long after the config is loaded a router waits for a weighted tracker's first result.

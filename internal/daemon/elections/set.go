@@ -42,13 +42,15 @@ type Set struct {
 	due        time.Time // see Next
 }
 
-// Units tells Advance about the systemd units that may only run on a virtual router's master.
+// Units tells Advance about the systemd units and cloud addresses that only a virtual router's master may have.
 type Units interface {
 	// RunElsewhere reports whether the router's units are running on another node, or might be.
 	RunElsewhere(router string) bool
 	// KeepsRole reports whether this node, a master that has become ineligible, must keep its role until the router's
 	// units have stopped.
 	KeepsRole(v nodeview.View, router string) bool
+	// Trouble returns policy.Node.LacksResources and policy.Node.Wanted for a router that this node is master of.
+	Trouble(v nodeview.View, router string) (lacks, wanted bool)
 }
 
 // New returns an empty Set. It has no decisions until the first call of Advance.
@@ -100,6 +102,10 @@ func (e *Set) Advance(v nodeview.View, units Units, facts func() eligibility.Fac
 		s := v.Situation(name)
 		s.Memory = e.Decisions[name].Memory
 		s.Node.StopsUnits = s.Node.Ineligible != "" && units.KeepsRole(v, name)
+		if s.Node.State == vrrp.Master {
+			s.Node.MayBeOutclassed = eligibility.MayBeOutclassed(v, name)
+			s.Node.LacksResources, s.Node.Wanted = units.Trouble(v, name)
+		}
 		s.Master = e.masters.of(name, s.Node.Since)
 		s.Master.RunsUnits = units.RunElsewhere(name)
 		switch {
@@ -118,6 +124,8 @@ func (e *Set) Advance(v nodeview.View, units Units, facts func() eligibility.Fac
 		e.Decisions[name] = d
 		if d.Action == policy.Wait {
 			e.due = timex.Earlier(e.due, d.At())
+		} else if d.Memory.GiveWayAt.After(v.Now) {
+			e.due = timex.Earlier(e.due, d.Memory.GiveWayAt)
 		}
 	}
 	if len(e.Decisions) > len(v.Own) {
@@ -132,12 +140,21 @@ func (e *Set) GiveWay(v nodeview.View) (routers []config.VRRP) {
 	for i := range v.Own {
 		name := v.Own[i].Name
 		if d := e.Decisions[name]; d.Action == policy.GiveWay {
-			d.Memory.GaveWayAt = v.Now
+			d.Memory.GaveWayAt, d.Memory.Trying = v.Now, true
 			e.Decisions[name] = d
 			routers = append(routers, *v.Router(name))
 		}
 	}
 	return routers
+}
+
+// Cede records who has started the handover of the named routers, so that the other nodes can be told.
+func (e *Set) Cede(routers []string, by peermsg.Initiator, now time.Time) {
+	for _, name := range routers {
+		d := e.Decisions[name]
+		d.Memory.CededBy, d.Memory.CededAt = by, now
+		e.Decisions[name] = d
+	}
 }
 
 // Waited returns how much of its delay this backup has already spent waiting to replace a router's master. It's zero if

@@ -16,8 +16,9 @@ var noon = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 
 type noUnits struct{}
 
-func (noUnits) RunElsewhere(string) bool             { return false }
-func (noUnits) KeepsRole(nodeview.View, string) bool { return false }
+func (noUnits) Trouble(nodeview.View, string) (_, _ bool) { return false, false }
+func (noUnits) RunElsewhere(string) bool                  { return false }
+func (noUnits) KeepsRole(nodeview.View, string) bool      { return false }
 
 // backup is lvs1, with priority 150.
 type backup struct {

@@ -33,6 +33,8 @@ func Candidates(v nodeview.View, router string, tolerated ...hindrance.Kind) (al
 			kind = hindrance.Truncated
 		case r.Name == "":
 			kind = hindrance.Removed
+		case r.CededBy == peermsg.ByShutdown:
+			kind = hindrance.Stopped
 		case r.State.Holds() && !r.Ineligible.MakesIneligible():
 			kind = hindrance.Outdated
 		}

@@ -76,6 +76,7 @@ func (f Facts) Hindrances(r Router, member Member) Hindrances {
 			all = append(all, h)
 		}
 	}
+	addOf := func(kind hindrance.Kind, subjects []string) { add(len(subjects) > 0, hindrance.Of(kind, subjects...)) }
 	add(n.Maintenance, hindrance.Of(hindrance.Maintenance))
 	add(n.Stopped && !n.Maintenance, hindrance.Of(hindrance.Stopped))
 	if f.Silent(n) {
@@ -86,10 +87,6 @@ func (f Facts) Hindrances(r Router, member Member) Hindrances {
 	ofRouter := func(service string) bool { return slices.Contains(r.Services, service) }
 	unserved := slicesx.Filter(n.Unserved, ofRouter)
 	unchecked := slicesx.Filter(n.Unchecked, ofRouter)
-	master, _ := r.Master()
-	// A port that is closed on both nodes does not count against this one.
-	closed := slicesx.Filter(r.ClientPorts(member.ClosedPorts), master.OpenPorts.Has)
-	missing := r.UnservedPorts(member)
 	takesPart := member.Master || member.CanTakeOver // in the election
 	absenceExplained := member.Truncated || member.Ineligible.MakesIneligible()
 	claimsToLead := member.Leader && !member.Master && !replica
@@ -100,10 +97,13 @@ func (f Facts) Hindrances(r Router, member Member) Hindrances {
 	add(member.Ineligible.Exists() && !replica, member.Ineligible)
 	add(member.Truncated, hindrance.Of(hindrance.Truncated))
 	add(!takesPart && !absenceExplained, hindrance.Of(hindrance.Absent))
-	add(len(unserved) > 0, hindrance.Of(hindrance.Pools, unserved...))
-	add(len(closed) > 0, hindrance.Of(hindrance.Firewall, closed...))
-	add(len(missing) > 0, hindrance.Of(hindrance.NotListening, missing...))
-	add(len(unchecked) > 0, hindrance.Of(hindrance.Unchecked, unchecked...))
+	addOf(hindrance.Pools, unserved)
+	addOf(hindrance.Firewall, r.closedPorts(member))
+	addOf(hindrance.NotListening, r.UnservedPorts(member))
+	addOf(hindrance.Hangs, member.HungPorts.All())
+	addOf(hindrance.NoRoute, r.lostRoutes(member))
+	addOf(hindrance.NoCarrier, f.cutOff(n))
+	addOf(hindrance.Unchecked, unchecked)
 	add(n.OtherConfig, hindrance.Of(hindrance.OtherConfig))
 	add(replica, member.Ineligible)
 	add(claimsToLead, hindrance.Of(hindrance.ClaimsToLead))

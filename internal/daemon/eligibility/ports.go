@@ -80,19 +80,22 @@ func (r *Router) compareFirewalls() {
 	}
 }
 
+// closedPorts returns the client ports that a node's firewall closes although another node's doesn't. A master has none
+// unless it has an outage, because its clients may have disproved the test.
+func (r Router) closedPorts(member Member) []string {
+	if member.Master && member.Outage == "" {
+		return nil
+	}
+	return slicesx.Filter(r.ClientPorts(member.ClosedPorts), func(port string) bool {
+		return slices.ContainsFunc(r.Members, func(other Member) bool { return other.OpenPorts.Has(port) })
+	})
+}
+
 // UnservedPorts returns the ports on which a node doesn't listen, although they have clients on another node that does.
 func (r Router) UnservedPorts(member Member) []string {
 	return slicesx.Filter(member.MissingPorts.All(), func(port string) bool {
 		return slices.ContainsFunc(r.Members, func(other Member) bool { return other.NeededPorts.Has(port) })
 	})
-}
-
-// ServesMorePorts reports whether a backup would serve a port on which the master of a router without services is
-// turning clients away.
-func (r Router) ServesMorePorts(backup, master Member) bool {
-	listens := slices.ContainsFunc(master.MissingPorts.All(), backup.NeededPorts.Has)
-	admits := slices.ContainsFunc(r.ClientPorts(master.ClosedPorts), backup.OpenPorts.Has)
-	return len(r.Services) == 0 && (listens || admits)
 }
 
 // compareListeners sets the master's Outage if it doesn't listen on a port that clients used on the previous master.

@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -55,8 +56,7 @@ type plan struct {
 
 // carryOut runs a failover or failback command. It waits for other operations to finish, calls choose to decide what to
 // move, moves it, and records the outcome. event is the journal entry for complete success, which carryOut rewords if
-// the command fails or is interrupted. With force, it neither waits for health checks first nor watches the new master
-// afterward.
+// the command fails or is interrupted. With force, it doesn't wait for health checks first.
 func (p *Procedures) carryOut(
 	ctx context.Context, event journal.Event, force bool, choose func(*Snapshot) (plan, error),
 ) (api.FailoverResult, error) {
@@ -86,10 +86,7 @@ func (p *Procedures) carryOut(
 	defer p.announce(command{journal.Request{Command: event.Subject, By: event.By}, len(plan.take) > 0})()
 	var given, taken []api.Handover
 	if len(plan.give) > 0 {
-		given, err = p.give(ctx, plan)
-		if !force {
-			p.watchSuccessor(&s, plan.give)
-		}
+		given, err = p.give(ctx, plan, force)
 	}
 	if len(plan.take) > 0 && err == nil {
 		taken, err = p.preempt(ctx, plan.take, s.Resources)
@@ -111,12 +108,12 @@ func (p *Procedures) carryOut(
 
 // give hands over the virtual routers in plan.give. Unless the host is shutting down, it marks the results of those
 // that prefer this node as awaiting a failback.
-func (p *Procedures) give(ctx context.Context, plan plan) ([]api.Handover, error) {
+func (p *Procedures) give(ctx context.Context, plan plan, force bool) ([]api.Handover, error) {
 	if plan.shutdown {
-		results, _, err := p.resign(ctx, plan.give)
+		results, _, err := p.resign(ctx, plan.give, peermsg.ByShutdown)
 		return results, err
 	}
-	results, err := p.handOver(ctx, plan.give)
+	results, err := p.handOver(ctx, plan.give, initiatorOf(force))
 	if err != nil {
 		return nil, err
 	}

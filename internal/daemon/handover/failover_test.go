@@ -21,6 +21,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
 )
@@ -71,7 +72,7 @@ func (f *fakeMaster) CountConnections(context.Context, []config.VRRP) (map[strin
 	return map[string]linger.Open{"edge": f.open}, nil
 }
 
-func (f *fakeMaster) Resign(context.Context, []string) error {
+func (f *fakeMaster) Resign(context.Context, []string, peermsg.Initiator) error {
 	f.resigned = true
 	if f.next.Reason == vrrp.ReasonHandoverTimeout {
 		time.Sleep(vrrp.HandoverBound(time.Second))
@@ -285,7 +286,7 @@ func TestHandoverReportsWhatBecameOfTheConnections(t *testing.T) {
 	f := newFakeMaster()
 	f.open = linger.Open{Local: 2, Balanced: map[string]int{"web": 3}}
 	f.copyErr = errors.New("it takes too long")
-	results, _, err := New(f, f, nil, nodeview.Env{}).resign(t.Context(), f.state.Routers)
+	results, _, err := New(f, f, nil, nodeview.Env{}).resign(t.Context(), f.state.Routers, peermsg.ByOperator)
 	want := api.HandedConnections{Cut: 5, KeptBy: "linger", Uncopied: "it takes too long"}
 	if err != nil || len(results) != 1 || results[0].Connections != want {
 		t.Errorf("the results are %+v, %v, want %+v", results, err, want)

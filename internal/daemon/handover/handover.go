@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -29,7 +30,7 @@ func (p *Procedures) Offer(routers []config.VRRP) {
 			return
 		}
 		defer release()
-		handovers, err := p.handOver(p.env.Background, routers)
+		handovers, err := p.handOver(p.env.Background, routers, peermsg.ByHaldir)
 		p.env.Log.Info("offered virtual routers to a better node",
 			"done", err == nil && allDone(handovers), "result", handovers, "error", err)
 	})
@@ -41,10 +42,18 @@ func (p *Procedures) PrepareStop(ctx context.Context, routers []config.VRRP) {
 	_, _, _, _ = p.leave(ctx, routers, resource.Shutdown) // the node stops anyway
 }
 
+// initiatorOf returns the initiator of an operator's handover.
+func initiatorOf(force bool) peermsg.Initiator {
+	if force {
+		return peermsg.ByForce
+	}
+	return peermsg.ByOperator
+}
+
 // handOver hands the given virtual routers over and returns the verified result for each. If the new master doesn't
 // answer for a VIP, this node takes that router back where it can.
-func (p *Procedures) handOver(ctx context.Context, routers []config.VRRP) ([]api.Handover, error) {
-	results, lost, err := p.resign(ctx, routers)
+func (p *Procedures) handOver(ctx context.Context, routers []config.VRRP, by peermsg.Initiator) ([]api.Handover, error) {
+	results, lost, err := p.resign(ctx, routers, by)
 	if err != nil {
 		return results, err
 	}
@@ -58,7 +67,7 @@ func (p *Procedures) handOver(ctx context.Context, routers []config.VRRP) ([]api
 // nothing back. Instead, lost lists the routers that the caller should take back because no host answers for one of
 // their VIPs.
 func (p *Procedures) resign(
-	ctx context.Context, routers []config.VRRP,
+	ctx context.Context, routers []config.VRRP, by peermsg.Initiator,
 ) (results []api.Handover, lost []config.VRRP, err error) {
 	if err := p.awaitSettled(ctx, routers); err != nil {
 		return nil, nil, fmt.Errorf("waiting for a successor: %w", err)
@@ -76,7 +85,7 @@ func (p *Procedures) resign(
 
 	open, countErr := p.node.CountConnections(ctx, routers)
 	began := time.Now()
-	if err := p.node.Resign(ctx, namesOf(routers)); err != nil {
+	if err := p.node.Resign(ctx, namesOf(routers), by); err != nil {
 		return nil, nil, fmt.Errorf("handing over: %w", err)
 	}
 	timeout := Timeout(routers) + desired.AddTimeout + slack

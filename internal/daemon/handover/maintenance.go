@@ -191,7 +191,7 @@ func (p *Procedures) maintenanceOn(
 		return result, fmt.Errorf("nothing was changed: %w", err)
 	}
 	if len(masters) > 0 {
-		result.Handovers, err = p.handOver(ctx, masters)
+		result.Handovers, err = p.handOver(ctx, masters, initiatorOf(request.Force))
 	}
 	var regained []api.Handover
 	if err == nil && needsSuccessor && allDone(result.Handovers) {

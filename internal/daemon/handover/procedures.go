@@ -15,8 +15,8 @@
 //   - Tell the speaker to resign. If no other node takes over, this node stays master.
 //   - Read the result back from the speaker, the kernel and the network before reporting success.
 //
-// If no host answers for a VIP afterward, or the successor soon reports that it isn't serving clients, this node takes
-// the VIPs back where it can.
+// If no host answers for a VIP afterward, this node takes the VIPs back where it can. If the successor turns out to be
+// the worse node, it hands them back itself; see policy.Outclassed.
 //
 // In this package, "router" means a virtual router, and "block" means the [[vrrp]] table that defines it.
 // docs/reference/pair.md describes the behavior that operators see.
@@ -41,6 +41,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/resource"
 	"github.com/haldir-lb/haldir/internal/daemon/speaker"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/statefile"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
@@ -64,7 +65,7 @@ type Node interface {
 	// CountConnections counts the open connections to each virtual router's VIPs. The result is keyed by router name.
 	CountConnections(ctx context.Context, routers []config.VRRP) (map[string]linger.Open, error)
 	// Resign tells the speaker to hand the named virtual routers over to another node. It doesn't wait for the result.
-	Resign(ctx context.Context, routers []string) error
+	Resign(ctx context.Context, routers []string, by peermsg.Initiator) error
 	// Reclaim tells the speaker to preempt the master of the named virtual routers, even though this node handed them
 	// over earlier.
 	Reclaim(ctx context.Context, routers []string) error

@@ -10,7 +10,6 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // repairOf returns advice on fixing whatever keeps the node n from serving r. server is true if the only thing to start
@@ -45,27 +44,17 @@ func repairOf(r eligibility.Router, member eligibility.Member, n eligibility.Nod
 		step = fmt.Sprintf("unless you took %s out of service on purpose, find out why %s there%s",
 			member.Node, eligibility.Clause(member.Ineligible), details)
 	}
-	if t := trackerOf(r, cause.Subjects.First()); t.Kind == config.TrackScript && !t.Leader && !member.Master {
+	if t := r.Tracker(cause.Subjects.First()); t.Kind == config.TrackScript && !t.Leader && !member.Master {
 		step = "if the script only succeeds on a primary, add leader = true to its tracker; otherwise, " + step
 	}
 	return step, false
-}
-
-// trackerOf returns the tracker of r that a hindrance's subject names. It returns the zero Tracker if only another
-// node's config has it.
-func trackerOf(r eligibility.Router, name string) config.Tracker {
-	t, _ := slicesx.Find(r.Trackers, func(t config.Tracker) bool {
-		asSubject := hindrance.NamesOf(t.Name()).First()
-		return asSubject == name
-	})
-	return t
 }
 
 // keptOutByOperator reports whether a node is kept out of the election by a file, number or script tracker. Operators
 // use those to take a node out of service on purpose.
 func keptOutByOperator(r eligibility.Router, member eligibility.Member) bool {
 	name := member.Ineligible.Subjects.First()
-	kind := trackerOf(r, name).Kind
+	kind := r.Tracker(name).Kind
 	return kind == config.TrackFile || kind == config.TrackNumber || kind == config.TrackScript
 }
 
@@ -73,7 +62,7 @@ func keptOutByOperator(r eligibility.Router, member eligibility.Member) bool {
 // fail only because of a certificate.
 func refusesCertificates(r eligibility.Router, member eligibility.Member, n eligibility.Node) bool {
 	names := member.Lack.Subjects.All()
-	hasOtherCause := func(name string) bool { return !slices.Contains(n.BadCertificates, trackerOf(r, name).Target()) }
+	hasOtherCause := func(name string) bool { return !slices.Contains(n.BadCertificates, r.Tracker(name).Target()) }
 	return len(names) > 0 && !slices.ContainsFunc(names, hasOtherCause)
 }
 
@@ -87,7 +76,7 @@ func startServers(r eligibility.Router, member eligibility.Member) string {
 	replica := false
 	var servers []string
 	for _, name := range member.Lack.Subjects.All() {
-		t := trackerOf(r, name)
+		t := r.Tracker(name)
 		switch {
 		case t.Kind == config.TrackProcess:
 			servers = append(servers, t.Subject)

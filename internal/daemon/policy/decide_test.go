@@ -1,9 +1,12 @@
 package policy
 
 import (
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/hindrance"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -109,14 +112,51 @@ func stallsAsMaster(s *Situation) {
 	stalls(s)
 }
 
-func unsureBesideASuccessor(s *Situation) {
-	s.Node.Unsure = true
-	s.Comparison.Successor = true
+// outclassed gives a master a fault that its successor, which may have handed over to it, doesn't have.
+func outclassed(kind hindrance.Kind, by peermsg.Initiator) change {
+	return func(s *Situation) {
+		s.Node.MayBeOutclassed = true
+		s.Comparison = Comparison{Fault: hindrance.Of(kind), Successor: "lvs2", CededBy: by}
+	}
 }
 
-func lacksPort(s *Situation) {
-	s.Node.LacksPorts = true
-	s.Comparison.PortElsewhere = true
+func TestWhenAMasterGivesWay(t *testing.T) {
+	type events = []change
+	const never = time.Hour
+	hangs := outclassed(hindrance.Hangs, "")
+	trackerFails := func(s *Situation) {
+		s.Node.DownTrackers++
+		outclassed(hindrance.TrackerDown, "")(s)
+	}
+	gaveWay := func(s *Situation) { s.Memory.GaveWayAt, s.Memory.Trying = s.Now, true }
+	tests := map[string]struct {
+		events events // on a new master
+		after  time.Duration
+	}{
+		"no result":                    {events{outclassed(hindrance.NoResult, "")}, calmTime},
+		"a hang":                       {events{hangs}, confirmTime},
+		"a tracker that has failed":    {events{trackerFails}, trackerConfirmTime},
+		"a successor that recovers":    {events{trackerFails, asGood, hangs}, confirmTime},
+		"after a failover":             {events{outclassed(hindrance.Hangs, peermsg.ByOperator)}, 0},
+		"after a forced one":           {events{outclassed(hindrance.Hangs, peermsg.ByForce)}, never},
+		"long after a forced one":      {events{later(time.Minute), outclassed(hindrance.Hangs, peermsg.ByForce)}, confirmTime},
+		"after a failback":             {events{takeBack, hangs, orderEnds}, never},
+		"after the other gave way":     {events{outclassed(hindrance.Hangs, peermsg.ByHaldir)}, calmTime},
+		"for a fault that came along":  {events{outclassed(hindrance.Firewall, peermsg.ByHaldir)}, never},
+		"after an attempt that failed": {events{hangs, gaveWay}, retryTime},
+		"after one that worked":        {events{hangs, gaveWay, becomesBackup, becomesMaster}, calmTime},
+	}
+	for name, test := range tests {
+		at := func(d time.Duration) Decision {
+			return play(slices.Concat(events{becomesMaster}, test.events, events{later(d)})...)
+		}
+		if d := at(test.after - time.Millisecond); test.after > 0 && d.Action != Stay {
+			t.Errorf("%s: before %v, the decision is %+v", name, test.after, d)
+		}
+		if d := at(test.after); test.after != never && (d.Action != GiveWay || d.Reason != Outclassed || d.Replaces()) {
+			t.Errorf("%s: after %v, the decision is %+v", name, test.after, d)
+		}
+	}
 }
 
 func orderEnds(s *Situation) { s.Order = NoOrder }
@@ -125,10 +165,7 @@ func TestDecide(t *testing.T) {
 	type events = []change
 	incomplete := func(s *Situation) { s.Settings.Incomplete = true }
 	ambiguous := func(s *Situation) { s.Settings.Ambiguous = true }
-	gaveWay := func(s *Situation) { s.Memory.GaveWayAt = s.Now }
-	alone := func(s *Situation) { s.Comparison.Successor = false }
 	inMaintenance := func(s *Situation) { s.Node.Ineligible = vrrp.ReasonMaintenance }
-	sure := func(s *Situation) { s.Node.Unsure = false }
 	outage := func(s *Situation) { s.Comparison.Outage = true }
 	longDelay := func(s *Situation) { s.Settings.Delay = time.Minute }
 	reloaded := reports(Report{Priority: 90, ConfigDigest: "second"})
@@ -231,24 +268,6 @@ func TestDecide(t *testing.T) {
 		"a pause without preemption": {events{noPreempt, pauses(time.Second)}, Preempt, Stalled},
 		"a stall without it":         {events{noPreempt, pauses(time.Second), pauses(time.Minute)}, Stay, NoPreemption},
 		"a pause and then a fault":   {events{noPreempt, pauses(time.Second), away, rejoins}, Stay, NoPreemption},
-
-		"no result":         {events{becomesMaster, later(time.Hour), unsureBesideASuccessor}, GiveWay, NoResult},
-		"on a new master":   {events{becomesMaster, unsureBesideASuccessor}, Stay, NotBackup},
-		"on a backup":       {events{noPreempt, later(time.Hour), unsureBesideASuccessor}, Stay, NoPreemption},
-		"and then a result": {events{becomesMaster, later(time.Hour), unsureBesideASuccessor, sure}, Stay, NotBackup},
-		"after an attempt":  {events{becomesMaster, later(time.Hour), unsureBesideASuccessor, gaveWay}, Stay, NotBackup},
-		"a second time":     {events{becomesMaster, later(time.Hour), gaveWay, unsureBesideASuccessor}, GiveWay, NoResult},
-		"and no other node": {events{becomesMaster, later(time.Hour), unsureBesideASuccessor, alone}, Stay, NotBackup},
-
-		"a missing port": {
-			events{noPreempt, lacksPort, becomesMaster, lacksPort, later(time.Minute)}, GiveWay, LacksPort,
-		},
-		"closed on the master":   {events{noPreempt, becomesMaster, lacksPort, later(time.Minute)}, Stay, NotBackup},
-		"where preemption helps": {events{lacksPort, becomesMaster, lacksPort, later(time.Minute)}, Stay, NotBackup},
-		"right after a takeover": {events{noPreempt, lacksPort, becomesMaster, lacksPort}, Stay, NotBackup},
-		"after a forced failback": {
-			events{noPreempt, lacksPort, takeBack, becomesMaster, lacksPort, orderEnds, later(time.Minute)}, Stay, NotBackup,
-		},
 	}
 	for name, test := range tests {
 		if d := play(test.events...); d.Action != test.move || d.Reason != test.reason {
@@ -258,25 +277,18 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-func TestMasterThatGivesWayReplacesNobody(t *testing.T) {
-	if d := play(becomesMaster, later(time.Hour), unsureBesideASuccessor); d.Replaces() {
-		t.Errorf("%+v counts as a takeover", d)
-	}
-}
-
 func TestNodesAreComparedOnlyIfThatCanChangeTheDecision(t *testing.T) {
-	unsure := func(s *Situation) { s.Node.Unsure = true }
 	tests := map[string]struct {
 		events []change
 		want   bool
 	}{
-		"a return":                  {nil, true},
-		"a master without a result": {[]change{becomesMaster, later(time.Hour), unsure}, true},
-		"a healthy master":          {[]change{becomesMaster, later(time.Hour)}, false},
-		"preempt = false":           {[]change{noPreempt}, false},
-		"beside a last resort":      {[]change{advertises(1)}, false},
-		"the owner":                 {[]change{ownPriority(255)}, false},
-		"a failback":                {[]change{takeBack}, false},
+		"a return":              {nil, true},
+		"a master with a fault": {[]change{becomesMaster, outclassed(hindrance.Hangs, "")}, true},
+		"a healthy master":      {[]change{becomesMaster, later(time.Hour)}, false},
+		"preempt = false":       {[]change{noPreempt}, false},
+		"beside a last resort":  {[]change{advertises(1)}, false},
+		"the owner":             {[]change{ownPriority(255)}, false},
+		"a failback":            {[]change{takeBack}, false},
 	}
 	for name, test := range tests {
 		if got := play(test.events...).Compares; got != test.want {

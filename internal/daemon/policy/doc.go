@@ -1,4 +1,5 @@
-// Package policy decides whether this node replaces a running master, when it does so, and why.
+// Package policy decides every move of a VIP that nobody asked for while its master is running: whether this node
+// replaces the master or, being the master, hands over, and when and why.
 //
 // The rules are all behind one pure function, [Decide], which takes a [Situation] and returns a [Decision] for one
 // virtual router. Package elections calls it for the running daemon and keeps its [Memory] between calls. Commands,
@@ -38,6 +39,11 @@
 //
 // Even then, if the master is running systemd units, the node doesn't preempt. It asks the master to stop them and hand
 // over ([Ask]). The exception is a last-resort master that hasn't done so within a minute.
+//
+// # Why a master handed over
+//
+// Apart from trouble with its units or cloud addresses, there's one reason, [Outclassed]: it had every fault that its
+// successor had, and more. eligibility.Facts.Outclasses compares the nodes, and giveway.go decides when to act on that.
 //
 // # Safeguards only protect a healthy master
 //

@@ -89,7 +89,6 @@ func besideAFailingMaster(r *rand.Rand) Situation {
 			Since:    earlier(),
 			Priority: oneOf(r, own, fallen(own)),
 			Stalled:  seldom(),
-			Unsure:   maybe(),
 		},
 		Master:     Master{Priority: fallen(best), RunsUnits: seldom()},
 		Comparison: Comparison{Loss: oneOf(r, "", "a closed port"), Unchecked: maybe(), Untested: maybe()},

@@ -10,7 +10,7 @@ import (
 
 const (
 	// noResultAfter is the minimum time for which a tracker's checks must be inconclusive before Tracker.NoResult
-	// reports it. It's also how long a new master stays before it hands over for that reason.
+	// reports it.
 	noResultAfter = 30 * time.Second
 	// peakWindow is how close to a tracker's timeout the other signs of a load spike must be: the server's recovery,
 	// and the tracker's failure on another node.

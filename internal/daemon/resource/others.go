@@ -2,18 +2,14 @@ package resource
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/peermsg"
-	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
-
-// offerInterval is how long a master waits before it tries again to hand over to a better node, for example because a
-// unit didn't stop the first time.
-const offerInterval = 5 * time.Minute
 
 // Others is what the other nodes report about a [[vrrp]] block's resources in their status messages. Unless those
 // messages have to be signed, any host could have forged this information.
@@ -96,43 +92,32 @@ func (s *Set) RunElsewhere(router string) bool {
 	return b != nil && b.has(Exclusive) && b.others.Runs
 }
 
-// Offer returns the virtual routers that this master should hand over on its own initiative. That applies if it has
-// been failing to get a router's resources for desired.MoveTimeout and another node can take over, or if a better node
-// is waiting for the units to stop here. Offer records each router that it returns, so the next call won't return it
-// again right away.
-func (s *Set) Offer(v nodeview.View) []config.VRRP {
-	if s.Empty() {
-		return nil
+// Trouble reports whether this master has been failing to get a router's resources for desired.MoveTimeout while another
+// node could try, and whether a better node is waiting for the units to stop here.
+func (s *Set) Trouble(v nodeview.View, router string) (lacks, wanted bool) {
+	b := s.blocks[config.Block(router)]
+	if b == nil {
+		return false, false
 	}
-	return slicesx.Filter(s.Masters(v), func(router config.VRRP) bool {
-		b := s.blocks[config.Block(router.Name)]
-		return b.offerIfDue(v)
-	})
+	overdue := slices.ContainsFunc(b.resources, func(r *resource) bool { return r.isOverdue(v.Now) })
+	return overdue && b.bestBackup(v) != "", b.has(Exclusive) && b.others.wants
 }
 
-// offerIfDue reports whether this master should hand the block over because a resource keeps failing or a better node
-// is waiting. If so, it records the attempt so that it isn't repeated right away.
-func (b *block) offerIfDue(v nodeview.View) bool {
-	overdue := func(r *resource) bool {
-		return !r.missingSince.IsZero() && v.Now.Sub(r.missingSince) >= desired.MoveTimeout
+// GaveWay records that this master is trying to hand a router over because of its resources. It then waits as long again
+// for a cloud address, and doesn't try a second time for a unit.
+func (s *Set) GaveWay(router string, now time.Time) {
+	for _, r := range s.blocks[config.Block(router)].resources {
+		switch {
+		case !r.isOverdue(now):
+		case r.spec.Mode == Pulled:
+			r.missingSince = now
+		default:
+			r.gaveUp = true
+		}
 	}
-	refused := b.first(Pulled, func(r *resource) bool {
-		return r.Err != nil && overdue(r)
-	})
-	broken := b.first(Exclusive, func(r *resource) bool {
-		return !r.gaveUp && overdue(r)
-	})
-	betterNodeWaits := b.has(Exclusive) && b.others.wants
-	offeredLately := !b.offeredAt.IsZero() && v.Now.Sub(b.offeredAt) < offerInterval
-	switch {
-	case refused != nil && b.bestBackup(v) != "":
-		refused.missingSince = v.Now // wait as long again before the next attempt
-	case betterNodeWaits && !offeredLately:
-		b.offeredAt = v.Now
-	case broken != nil && b.bestBackup(v) != "":
-		broken.gaveUp = true
-	default:
-		return false
-	}
-	return true
+}
+
+func (r *resource) isOverdue(now time.Time) bool {
+	fails := (r.spec.Mode == Pulled && r.Err != nil) || (r.spec.Mode == Exclusive && !r.gaveUp)
+	return fails && !r.missingSince.IsZero() && now.Sub(r.missingSince) >= desired.MoveTimeout
 }

@@ -38,9 +38,8 @@ type block struct {
 	config    config.VRRP
 	resources []*resource
 	// others is what the other nodes report about this block's resources.
-	others    Others
-	leaves    map[Cause]*Leave // the attempts in progress to give up the master role, by cause
-	offeredAt time.Time        // when this master last tried to hand over to a better node; zero if it hasn't
+	others Others
+	leaves map[Cause]*Leave // the attempts in progress to give up the master role, by cause
 }
 
 // resource is the state of one thing that follows a [[vrrp]] block's master role, such as the block's systemd units or
@@ -197,9 +196,6 @@ func (s *Set) Advance(v nodeview.View, contested func(router string) bool) (work
 		hasSecondMaster := contested(b.routerName())
 		for r := range b.with(Pulled) {
 			s.followPulled(r, b, role, hasSecondMaster, v.Now)
-		}
-		if role.State != vrrp.Master {
-			b.offeredAt = time.Time{}
 		}
 		for r := range b.with(Exclusive) {
 			s.followExclusive(r, b, role, v.Now)

@@ -47,3 +47,46 @@ func TestStateMachinesHaveNoGoroutineClockOrFile(t *testing.T) {
 		t.Errorf("found only %v of %v", found, stateMachines)
 	}
 }
+
+// A package that reads these fields has its own idea of what's wrong with a node, which the next kind of fault misses.
+func TestOnlyEligibilityJudgesAReport(t *testing.T) {
+	fields := []string{
+		"Lack", "OpenPorts", "ClosedPorts", "UsedPorts", "NeededPorts", "MissingPorts", "HungPorts",
+		"DefaultRoutes", "LostRoutes",
+	}
+	deciders := []string{"policy", "elections", "handover", "resource", "linger", "reload", "pairsync", "splitbrain"}
+	forEachSelector(t, func(f *file, name, where string) {
+		if slices.Contains(deciders, strings.TrimPrefix(f.dir, "internal/daemon/")) && slices.Contains(fields, name) {
+			t.Errorf("%s reads %s: ask eligibility.Facts.Hindrances instead", where, name)
+		}
+	})
+}
+
+// Offer is the only way for a master to hand over without a command, and it gets its routers from policy.GiveWay.
+func TestOnlyThePolicyStartsAHandover(t *testing.T) {
+	var callers []string
+	forEachSelector(t, func(f *file, name, _ string) {
+		if name == "handover.Offer" {
+			callers = append(callers, f.name)
+		}
+	})
+	if !slices.Equal(callers, []string{"internal/daemon/director/elections.go"}) {
+		t.Errorf("the callers of Offer are %q: add a reason to policy/giveway.go instead", callers)
+	}
+}
+
+// forEachSelector visits each c in a.b.c outside tests, and also b.c.
+func forEachSelector(t *testing.T, visit func(f *file, name, where string)) {
+	for _, f := range tree(t) {
+		ast.Inspect(f.syntax, func(n ast.Node) bool {
+			if s, selects := n.(*ast.SelectorExpr); selects && !f.test {
+				where := f.set.Position(s.Pos()).String()
+				visit(f, s.Sel.Name, where)
+				if owner, nested := s.X.(*ast.SelectorExpr); nested {
+					visit(f, owner.Sel.Name+"."+s.Sel.Name, where)
+				}
+			}
+			return true
+		})
+	}
+}

@@ -68,6 +68,8 @@ type Host struct {
 	NoAddress func(netif.Address) error
 	// Route, if set, answers the lookups of RouteTo.
 	Route func(to netip.Addr) (netif.Route, error)
+	// Tables is the result of SourceTables.
+	Tables []netif.SourceTable
 	// AddTakes is how long it takes to add VIPs while the host has no addresses at all.
 	AddTakes time.Duration
 	// EarlyPaused is the value that was last passed to PauseEarly.
@@ -115,6 +117,13 @@ func (h *Host) RouteTo(_ context.Context, to netip.Addr) (netif.Route, error) {
 		return netif.Route{}, nil
 	}
 	return h.Route(to)
+}
+
+// SourceTables implements apply.Host.
+func (h *Host) SourceTables(context.Context, []netip.Addr) ([]netif.SourceTable, error) {
+	h.Mu.Lock()
+	defer h.Mu.Unlock()
+	return h.Tables, nil
 }
 
 // Counters implements apply.Host.

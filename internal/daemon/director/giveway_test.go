@@ -1,0 +1,281 @@
+package director
+
+import (
+	"net/netip"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
+	"github.com/haldir-lb/haldir/internal/doctor"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+// givesWayWithin is how long it takes at most until a fault that haldir infers has moved the VIP.
+const givesWayWithin = 20 * time.Second
+
+// comparedPair is a proxyPair whose nodes have a default route, a network for the backends, and two ports with clients.
+type comparedPair struct {
+	proxyPair
+	ports map[string]*atomic.Pointer[doctor.Ports]
+}
+
+var healthyPorts = doctor.Ports{Open: []string{"80/tcp", "443/tcp"}, Needed: []string{"443/tcp"}}
+
+func startCompared(t *testing.T, change func(*config.VRRP)) comparedPair {
+	p := comparedPair{ports: map[string]*atomic.Pointer[doctor.Ports]{"lvs1": {}, "lvs2": {}}}
+	segment := new(applytest.Segment)
+	p.proxyPair = proxyPair{bootPair(t, func(n *testNode) {
+		n.host.Segment = segment
+		proxyNode(true /* keep */, nil)(n)
+		if change != nil {
+			change(&n.config.VRRP[0])
+		}
+		ports := p.ports[n.config.Node]
+		ports.Store(&healthyPorts)
+		n.inspector = func(*config.Config) clientwatch.Inspection {
+			return clientwatch.Inspection{Ports: map[string]doctor.Ports{"edge": *ports.Load()}}
+		}
+	})}
+	for _, name := range []string{"lvs1", "lvs2"} {
+		settle(time.Second)
+		p.startProxy(name)
+		p.nodes[name].sendVerdict(scripted.Target(), healthcheck.Up)
+		p.setBackendLink(name, false)
+	}
+	settle(3 * election)
+	p.wantOnlyMaster("at the start", "lvs1")
+	return p
+}
+
+// An inferredFault breaks a node or repairs it.
+type inferredFault func(p comparedPair, node string, broken bool)
+
+var inferredFaults = map[string]inferredFault{
+	"a closed port":  withPorts(doctor.Ports{Open: []string{"80/tcp"}, Closed: []string{"443/tcp"}}),
+	"a missing port": withPorts(doctor.Ports{Open: []string{"80/tcp"}, Missing: []string{"443/tcp"}}),
+	"a hang":         withPorts(doctor.Ports{Open: healthyPorts.Open, Hung: []string{"80/tcp"}}),
+	"no route":       comparedPair.setDefaultRoute,
+	"no carrier":     comparedPair.setBackendLink,
+	"a table without a route": func(p comparedPair, node string, broken bool) {
+		for name, n := range p.nodes {
+			locked(&n.host.Mu, func() {
+				if name == node || n.host.Tables == nil {
+					from := n.config.VRRP[0].Addresses[0].Masked()
+					n.host.Tables = []netif.SourceTable{{From: from, HasDefault: name != node || !broken}}
+				}
+			})
+		}
+	},
+}
+
+func withPorts(faulty doctor.Ports) inferredFault {
+	return func(p comparedPair, node string, broken bool) {
+		p.ports[node].Store(&healthyPorts)
+		if broken {
+			p.ports[node].Store(&faulty)
+		}
+	}
+}
+
+func (p comparedPair) setDefaultRoute(node string, broken bool) {
+	host := p.nodes[node].host
+	locked(&host.Mu, func() {
+		host.Route = nil
+		if broken {
+			host.Route = func(netip.Addr) (netif.Route, error) { return netif.Route{}, syscall.ENETUNREACH }
+		}
+	})
+}
+
+func (p comparedPair) setBackendLink(node string, broken bool) {
+	p.setLink(node, "eth5", map[string]string{"lvs1": "10.5.0.1/24", "lvs2": "10.5.0.2/24"}[node], broken)
+}
+
+func (p comparedPair) setLink(node, ifname, address string, broken bool) {
+	own := netif.PresentAddress{Interface: ifname, Prefix: netip.MustParsePrefix(address)}
+	kind := netif.LinkUp
+	if broken {
+		kind = netif.LinkDown
+	}
+	p.nodes[node].director.watchKernel(netif.Event{Kind: netif.AddressNew, Link: link(ifname), Address: own})
+	p.nodes[node].director.watchKernel(netif.Event{Kind: kind, Link: link(ifname)})
+}
+
+// wantNoMove fails if lvs1's role changes during an event or in the 40 s after it.
+func (p comparedPair) wantNoMove(during string, event func()) {
+	p.Helper()
+	_, before := p.nodes["lvs1"].role()
+	event()
+	settle(40 * time.Second)
+	if state, since := p.nodes["lvs1"].role(); !since.Equal(before) {
+		p.Errorf("%s, lvs1 has become %v", during, state)
+	}
+}
+
+func forEachFault(t *testing.T, test func(p comparedPair, set inferredFault)) {
+	testenv.Simulation(t)
+	for name, fault := range inferredFaults {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := startCompared(t, nil)
+				defer p.end()
+				test(p, fault)
+			})
+		})
+	}
+}
+
+func TestMasterWithMoreFaultsGivesWay(t *testing.T) {
+	forEachFault(t, func(p comparedPair, set inferredFault) {
+		set(p, "lvs1", true)
+		settle(givesWayWithin)
+		p.wantOnlyMaster("with the fault", "lvs2")
+		p.wantVerdicts("with the fault", map[string]string{"lvs1": "Not redundant", "lvs2": "Not redundant"})
+
+		// The other node's dead proxy outweighs the fault, but only until that proxy is back.
+		p.killProxy("lvs2")
+		settle(time.Second)
+		p.wantOnlyMaster("without the other proxy", "lvs1")
+		p.startProxy("lvs2")
+		settle(givesWayWithin + 10*time.Second)
+		p.wantOnlyMaster("with the other proxy back", "lvs2")
+	})
+}
+
+func TestFaultOfBothNodesMovesNothing(t *testing.T) {
+	forEachFault(t, func(p comparedPair, set inferredFault) {
+		for _, step := range []struct {
+			first  string
+			broken bool
+		}{{"lvs1", true}, {"lvs2", false}} {
+			p.wantNoMove("after "+step.first+" changed first", func() {
+				set(p, step.first, step.broken)
+				settle(time.Second)
+				set(p, peerOf[step.first], step.broken)
+			})
+		}
+	})
+}
+
+func TestOnlyAForcedMoveToAFaultyNodeStands(t *testing.T) {
+	for force, want := range map[bool]string{true: "lvs2", false: "lvs1"} {
+		synctest.Test(t, func(t *testing.T) {
+			p := startCompared(t, nil)
+			defer p.end()
+			inferredFaults["a missing port"](p, "lvs2", true) // it hasn't noticed that yet
+			result, err := p.nodes["lvs1"].director.backend.Failover(t.Context(), api.FailoverRequest{Force: force})
+			if err != nil || !result.Done {
+				t.Fatalf("the failover is %+v, %v", result, err)
+			}
+			settle(6 * time.Second)
+			p.wantOnlyMaster("after the failover", want)
+			p.wantNoMove("later", func() {})
+		})
+	}
+}
+
+func TestVIPStaysIfMovingItWouldNotHelp(t *testing.T) {
+	testenv.Simulation(t)
+	closePort := inferredFaults["a closed port"]
+	tests := map[string]func(comparedPair){
+		"a different fault on the backup": func(p comparedPair) {
+			p.setDefaultRoute("lvs2", true)
+			closePort(p, "lvs1", true)
+		},
+		"a backup in maintenance": func(p comparedPair) {
+			_, err := p.nodes["lvs2"].director.backend.Maintenance(p.Context(), api.MaintenanceRequest{On: true})
+			testenv.Must(p, err)
+			closePort(p, "lvs1", true)
+		},
+		"a backup with a weighted tracker down": func(p comparedPair) {
+			p.nodes["lvs2"].sendVerdict(scripted.Target(), healthcheck.Down)
+			closePort(p, "lvs1", true)
+		},
+		"a weighted tracker, without preemption": func(p comparedPair) {
+			p.nodes["lvs1"].sendVerdict(scripted.Target(), healthcheck.Down)
+		},
+		"docker0": func(p comparedPair) {
+			p.setLink("lvs1", "docker0", "172.17.0.1/16", true)
+			p.setLink("lvs2", "docker0", "172.17.0.1/16", false)
+		},
+		"different management networks": func(p comparedPair) {
+			p.setLink("lvs1", "eth9", "10.8.0.1/24", true)
+			p.setLink("lvs2", "eth9", "10.9.0.2/24", false)
+		},
+		"DHCP renewals": func(p comparedPair) {
+			for range 3 {
+				p.setDefaultRoute("lvs1", true)
+				settle(7 * time.Second)
+				p.setDefaultRoute("lvs1", false)
+				settle(routeEvery)
+			}
+		},
+	}
+	for name, event := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := startCompared(t, func(v *config.VRRP) { v.Track = append(v.Track, weighted(scripted, -60)) })
+				defer p.end()
+				p.wantNoMove("with "+name, func() { event(p) })
+			})
+		})
+	}
+}
+
+// A rule for the VIP may only close the port on the node that holds it.
+func TestFaultThatFollowsTheVIPMovesItOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startCompared(t, nil)
+		defer p.end()
+		follow := func(seconds int) {
+			for range seconds {
+				for name, n := range p.nodes {
+					inferredFaults["a closed port"](p, name, n.holdsVIP())
+				}
+				settle(time.Second)
+			}
+		}
+		follow(15)
+		p.wantOnlyMaster("at first", "lvs2")
+		p.wantNoMove("later", func() { follow(10) })
+	})
+}
+
+func TestTrackerThatFailsOnBothNodesDisablesNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startCompared(t, func(v *config.VRRP) { v.Track = append(v.Track, scripted) })
+		defer p.end()
+		p.wantNoMove("with the script down on both", func() {
+			p.nodes["lvs2"].sendVerdict(scripted.Target(), healthcheck.Down)
+			settle(time.Second)
+			p.nodes["lvs1"].sendVerdict(scripted.Target(), healthcheck.Down)
+			p.setDefaultRoute("lvs2", true)
+		})
+		p.killProxy("lvs1")
+		settle(2 * time.Second)
+		p.wantOnlyMaster("without the proxy", "lvs2")
+	})
+}
+
+func TestBackupNeedsNoRouteThatAScriptMayAdd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startCompared(t, func(v *config.VRRP) {
+			v.Notify = &config.Notify{On: map[string]config.NotifyHook{"master": {Command: []string{"/add-route"}}}}
+		})
+		defer p.end()
+		p.setDefaultRoute("lvs2", true)
+		settle(givesWayWithin)
+		status, err := p.nodes["lvs1"].director.backend.Status(t.Context())
+		if err != nil || status.Pair.State != api.PairOK {
+			t.Errorf("without the route, the verdict is %q, %v", status.Pair.Text, err)
+		}
+	})
+}
