@@ -158,9 +158,19 @@ var columns = []column{
 	}},
 
 	{name: "master-closed", play: func(c *cell) {
-		closed := c.on(c.master).unserved().but(c.withClosedPort())
-		c.failure("the port is closed on the master", c.totalOutage(0), closed, func() { c.closePort(c.master) })
-		c.recovery("it is opened", c.on(c.master), func() { c.openPort(c.master) })
+		const name = "the port is closed on the master"
+		closeIt := func() { c.closePort(c.master) }
+		openIt := func() { c.openPort(c.master) }
+		if c.onlyScript() {
+			c.failure(name, c.totalOutage(0), c.on(c.master).unserved().but(judge.Unseen), closeIt)
+			c.recovery("it is opened", c.on(c.master), openIt)
+			return
+		}
+		// The firewall may also drop the packets of the connections that linger behind it.
+		cost := judge.Cost{Outage: afterClosing, Through: c.serversBehind(c.master), Drains: true}
+		c.failure(name, cost, c.on(c.backup).but(judge.Exposed).within(afterClosing), closeIt)
+		c.recovery("it is opened", c.on(c.backup), openIt)
+		c.failback()
 	}},
 	{name: "backup-closed", play: func(c *cell) {
 		stays := c.on(c.master).but(c.withClosedPort())

@@ -12,7 +12,7 @@ type limit struct {
 	footnote string
 }
 
-const handovers = "failover maintenance restart drill failover-dies"
+const handovers = "failover maintenance restart drill failover-dies master-closed"
 
 var limits = []limit{
 	{
@@ -42,7 +42,7 @@ var limits = []limit{
 	},
 	{
 		columns:  "master-closed",
-		fits:     func(recipe) bool { return true },
+		fits:     recipe.onlyScript,
 		footnote: "The address stays with the closed port, and no client connects.",
 	},
 	{

@@ -15,6 +15,9 @@ import (
 // immediately leaves an outage only the margin. To the judge, zero would mean that no connection may break.
 const immediately = time.Nanosecond
 
+// afterClosing is how long a master may keep the VIP once its firewall has closed the clients' port.
+const afterClosing = 15 * time.Second
+
 // takeover returns how long the backup may take to replace a silent master.
 func (r recipe) takeover() time.Duration {
 	return 3*r.router().Interval + r.skew()
@@ -98,6 +101,7 @@ func TestBoundsAreTheTimesOfTheManual(t *testing.T) {
 		{"ufw", recipe.takeover, production, "a takeover after 0.36 s", 365 * ms},
 		{"ufw", recipe.afterDeath, production, "a dead proxy immediately", immediately},
 		{"ufw", recipe.afterSilence, production, "one that hangs within 4 s", 4000 * ms},
+		{"ufw", func(recipe) time.Duration { return afterClosing }, "docs/reference/moves.md", "closes it. | 15 s |", 15000 * ms},
 		{"dr", recipe.takeover, "docs/vrrp.md", "a takeover takes 3.6 s", 3650 * ms},
 		{"dr", recipe.afterSilence, "docs/healthchecks.md", "a dead server leaves within about five seconds", 5000 * ms},
 	} {

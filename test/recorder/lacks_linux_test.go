@@ -9,8 +9,9 @@ func playLostRoute(p *pair) {
 	p.start(edge)
 	p.lvs1.awaitStatus(isWell)
 	p.lvs1.Batch("ip -batch -", "route del default")
-	p.lvs1.awaitFile("run/lacks.json", `"default_route"`)
+	p.lvs1.awaitMessage(`"no_routes"`)
 	p.lvs2.awaitMessage(`"state":"master"`)
+	p.lvs1.awaitFile("run/policy.json", `"ceded_by"`)
 	p.saveAll()
 }
 
@@ -32,7 +33,6 @@ track = [{ check = { port = 8080 }, every = "1s" }]
 	p.lvs1.awaitMessage(`"missing"`)
 
 	p.lvs2.PullCable("eth0")
-	p.lvs1.awaitFile("run/policy.json", `"lacked"`)
 	p.lvs1.awaitFile("run/verdict.json", `"silent"`, `"needed"`)
 	p.saveAll()
 }

@@ -29,8 +29,8 @@ var subjects = map[string][]string{
 	"members":      {"partner/Members"},
 	"paused":       {"policy.json $.routers"},
 	"anycast":      {"anycast.json"},
-	"lost-route":   {"lacks.json"},
-	"missing-port": {"policy.json $.routers", "verdict.json $.silent", "datagram $.routers[].needed", "datagram $.routers[].missing"},
+	"lost-route":   {"policy.json $.routers", "datagram $.routers[].routes", "datagram $.routers[].no_routes"},
+	"missing-port": {"verdict.json $.silent", "datagram $.routers[].needed", "datagram $.routers[].missing"},
 	"serving":      {"datagram $.routers[].unloaded", "datagram $.routers[].follows", "events.jsonl $.name"},
 }
 
