@@ -16,7 +16,7 @@ import (
 var webPorts = []string{"80/tcp", "443/tcp"}
 
 // ClientPorts returns those of the given ports that clients use. Only these may block a planned step such as haldir
-// failover, undo one, or raise an alarm, because the operator may have closed any other port on purpose.
+// failover, move the VIP, or raise an alarm, because the operator may have closed any other port on purpose.
 func (r Router) ClientPorts(ports hindrance.Names) []string {
 	return slicesx.Filter(ports.All(), r.isForClients)
 }
