@@ -75,6 +75,11 @@ func (p initPair) awaitOK(master proxyNode) {
 func (p initPair) expectMoves(master proxyNode, toWeb1, toWeb2 uint64) {
 	p.Helper()
 	p.awaitOK(master)
+	p.expectTimesMoved(toWeb1, toWeb2)
+}
+
+func (p initPair) expectTimesMoved(toWeb1, toWeb2 uint64) {
+	p.Helper()
 	const start = 1
 	first, second := p.web1.timesMaster()-start, p.web2.timesMaster()
 	if first != toWeb1 || second != toWeb2 {
@@ -246,7 +251,8 @@ func TestInitPairStaysOnAProxyAtItsLimitUnlessItHangs(t *testing.T) {
 		trackers := p.web1.router().Trackers
 		return fmt.Sprintf("%+v", trackers), len(trackers) > 1 && trackers[1].Detail != ""
 	})
-	p.expectMoves(p.web1, 0, 0)
+	p.web1.await("haldir status --check || true", "Warning: web1 holds the VIP")
+	p.expectTimesMoved(0, 0)
 	for _, ask := range sessions {
 		ask()
 	}
