@@ -101,7 +101,7 @@ func (w *queueWatch) judge(c *config.Config, r queueReading) (all []doctor.Clien
 		q := queue{oldest: load.Oldest, length: r.queues[l], slow: hasLongWait(load)}
 		q.blocks = waitingBlocks(c, l.Port, load)
 		old := before[l]
-		stuck[l] = load.Queued[old.oldest] && old.length <= q.length
+		stuck[l] = (load.Queued[old.oldest] || old.hangs) && old.length <= q.length
 		if stuck[l] {
 			q.blocks = slicesx.Include(q.blocks, old.blocks...)
 			q.hangs = old.hangs
@@ -112,6 +112,13 @@ func (w *queueWatch) judge(c *config.Config, r queueReading) (all []doctor.Clien
 		w.queues[l] = q
 	}
 
+	// Clients that were reset aren't listed anymore, but stay in the queue until the server accepts them.
+	for l, old := range before {
+		if _, listed := w.queues[l]; !listed && old.hangs && r.queues[l] >= old.length {
+			w.queues[l] = old
+			waiting = append(waiting, l)
+		}
+	}
 	slices.SortFunc(waiting, func(a, b tcpconn.Listener) int {
 		return cmp.Or(cmp.Compare(a.Port, b.Port), a.Addr.Compare(b.Addr))
 	})

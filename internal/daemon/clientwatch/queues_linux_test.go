@@ -1,6 +1,7 @@
 package clientwatch
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -126,6 +127,24 @@ func TestAcceptQueuesTellAHungServerFromABusyOne(t *testing.T) {
 				t.Errorf("the overload is %v", err)
 			}
 		})
+	}
+}
+
+// Otherwise an old master would look healthy once its clients are gone, and get the VIP back.
+func TestServerHangsUntilItAcceptsTheClientsThatWereReset(t *testing.T) {
+	d := newDatabase(t)
+	client := d.dial("192.0.2.100:80").(*net.TCPConn)
+	d.inspectQueues(0)
+	d.inspectQueues(time.Minute)
+	testenv.Must(t, errors.Join(client.SetLinger(0), client.Close()))
+	for range 3 {
+		if got := d.inspectQueues(time.Minute); !slices.Equal(got, []doctor.ClientPortState{doctor.Closed}) {
+			t.Fatalf("after the reset, the states are %v", got)
+		}
+	}
+	d.accept(80)
+	if got := d.inspectQueues(time.Minute); len(got) > 0 || len(d.inspector.queues.hung) > 0 {
+		t.Errorf("with an empty queue, the states are %v", got)
 	}
 }
 
