@@ -2,6 +2,7 @@ package director
 
 import (
 	"net/netip"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -276,6 +277,25 @@ func TestBackupNeedsNoRouteThatAScriptMayAdd(t *testing.T) {
 		status, err := p.nodes["lvs1"].director.backend.Status(t.Context())
 		if err != nil || status.Pair.State != api.PairOK {
 			t.Errorf("without the route, the verdict is %q, %v", status.Pair.Text, err)
+		}
+	})
+}
+
+func TestMasterThatKeepsTheVIPDespiteAFaultIsNotOK(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startCompared(t, nil)
+		defer p.end()
+		p.setBackendLink("lvs2", true)
+		settle(10 * time.Second)
+		_, err := p.nodes["lvs1"].director.backend.Failover(t.Context(), api.FailoverRequest{Force: true})
+		testenv.Must(t, err)
+		settle(givesWayWithin)
+		for name, n := range p.nodes {
+			s, err := n.director.backend.Status(t.Context())
+			testenv.Must(t, err)
+			if s.Pair.State != api.PairNotRedundant || s.Pair.Cause != api.CauseNetwork || !strings.Contains(s.Pair.Remedy, "10.5.0.0/24") {
+				t.Errorf("%s says %+v", name, s.Pair)
+			}
 		}
 	})
 }
