@@ -8,7 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/daemon/policy"
-	"github.com/haldir-lb/haldir/internal/util/safetext"
+	"github.com/haldir-lb/haldir/internal/peermsg"
 )
 
 // decideElections decides how each virtual router takes part in the VRRP election: with which priority, and whether it
@@ -36,22 +36,21 @@ func (d *Director) startAutomaticHandovers(v nodeview.View) {
 		return
 	}
 	routers := d.elections.GiveWay(v)
-	var outclassed []string
+	by := peermsg.ByPreemption
 	for _, r := range routers {
-		switch v.Decisions[r.Name].Reason {
+		decision := v.Decisions[r.Name]
+		switch decision.Reason {
 		case policy.NoResources:
+			by = peermsg.ByHaldir
 			d.resources.GaveWay(r.Name, v.Now)
 		case policy.Outclassed:
-			outclassed = append(outclassed, r.Name)
+			by = peermsg.ByHaldir
+			cause := fmt.Sprintf("%s on %s, unlike on %s", decision.Fault, v.Config.Node, decision.Successor)
+			d.Log.Warn("handing over", "node", v.Config.Node, "router", r.Name, "cause", cause)
+			d.record(journal.Event{
+				Kind: journal.KindOperator, Subject: "failover", To: "begins", By: "haldir", Reason: cause, Detail: r.Name,
+			})
 		}
 	}
-	if len(outclassed) > 0 {
-		first, names := v.Decisions[outclassed[0]], safetext.List(outclassed)
-		cause := fmt.Sprintf("%s on %s, but not on %s", first.Fault, v.Config.Node, first.Successor)
-		d.Log.Warn("handing over", "node", v.Config.Node, "router", names, "cause", cause)
-		d.record(journal.Event{
-			Kind: journal.KindOperator, Subject: "failover", To: "begins", By: "haldir", Reason: cause, Detail: names,
-		})
-	}
-	d.handover.Offer(routers)
+	d.handover.Offer(routers, by)
 }

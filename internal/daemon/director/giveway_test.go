@@ -2,6 +2,7 @@ package director
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
@@ -140,6 +142,13 @@ func TestMasterWithMoreFaultsGivesWay(t *testing.T) {
 		settle(givesWayWithin)
 		p.wantOnlyMaster("with the fault", "lvs2")
 		p.wantVerdicts("with the fault", map[string]string{"lvs1": "Not redundant", "lvs2": "Not redundant"})
+		for name, n := range p.nodes {
+			events, _ := n.director.journal.After(0, time.Now().Add(-givesWayWithin))
+			failed := func(e journal.Event) bool { return e.Move != nil && e.Move.Kind == journal.MoveFailure }
+			if !slices.ContainsFunc(events, failed) {
+				p.Errorf("%s has recorded no move after a failure", name)
+			}
+		}
 
 		// The other node's dead proxy outweighs the fault, but only until that proxy is back.
 		p.killProxy("lvs2")

@@ -20,7 +20,7 @@ import (
 
 // Offer hands the given virtual routers over in the background and logs the result. It's for handovers that the master
 // starts on its own, for example because a unit won't start or a better node is waiting.
-func (p *Procedures) Offer(routers []config.VRRP) {
+func (p *Procedures) Offer(routers []config.VRRP, by peermsg.Initiator) {
 	if len(routers) == 0 {
 		return
 	}
@@ -30,7 +30,7 @@ func (p *Procedures) Offer(routers []config.VRRP) {
 			return
 		}
 		defer release()
-		handovers, err := p.handOver(p.env.Background, routers, peermsg.ByHaldir)
+		handovers, err := p.handOver(p.env.Background, routers, by)
 		p.env.Log.Info("offered virtual routers to a better node",
 			"done", err == nil && allDone(handovers), "result", handovers, "error", err)
 	})
