@@ -37,7 +37,10 @@ func (d *Director) watchReach(ctx context.Context) {
 			}
 		}
 		r.Tables, _ = d.Host.SourceTables(ctx, c.VIPs()) // without them, only the main table is compared
-		pause := max(routeEvery, routeShare*time.Since(began))
+		pause := routeEvery
+		if len(r.Tables) > 0 {
+			pause = max(pause, routeShare*time.Since(began))
+		}
 		_ = d.do(ctx, func() { // only fails if the director is exiting
 			v := d.view(time.Now())
 			r.Links = d.otherNetworks()

@@ -38,8 +38,9 @@ type Set struct {
 	Trackers Trackers
 
 	masters    masters
-	takingBack []string  // the routers with the order policy.TakeBack
-	due        time.Time // see Next
+	faulty     map[string]bool // see Inspect; by block name
+	takingBack []string        // the routers with the order policy.TakeBack
+	due        time.Time       // see Next
 }
 
 // Units tells Advance about the systemd units and cloud addresses that only a virtual router's master may have.
@@ -82,6 +83,18 @@ func (e *Set) Hear(v nodeview.View) {
 	}
 }
 
+// Inspect notes the blocks for which this node has a fault that might make it hand over, so that Advance only has to
+// compare the nodes for those. Call it whenever the facts may have changed.
+func (e *Set) Inspect(f eligibility.Facts, node string) {
+	e.faulty = nil
+	for _, r := range f.Routers {
+		if len(f.Hindrances(r, r.At(node)).Handovers()) > 0 {
+			put(&e.faulty, r.Name, true)
+			e.due = f.Now
+		}
+	}
+}
+
 // HearAdvert records the priority that this backup heard in its master's advert, and makes Advance due.
 func (e *Set) HearAdvert(p vrrp.MasterPriority, now time.Time) {
 	e.masters.advertised[p.Router] = p
@@ -103,7 +116,7 @@ func (e *Set) Advance(v nodeview.View, units Units, facts func() eligibility.Fac
 		s.Memory = e.Decisions[name].Memory
 		s.Node.StopsUnits = s.Node.Ineligible != "" && units.KeepsRole(v, name)
 		if s.Node.State == vrrp.Master {
-			s.Node.MayBeOutclassed = eligibility.MayBeOutclassed(v, name)
+			s.Node.MayBeOutclassed = e.faulty[config.Block(name)] || s.Node.Unsure || v.Priorities[name].LastResort
 			s.Node.LacksResources, s.Node.Wanted = units.Trouble(v, name)
 		}
 		s.Master = e.masters.of(name, s.Node.Since)

@@ -4,26 +4,11 @@ import (
 	"slices"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/vrrp"
 )
-
-// MayBeOutclassed is a cheap test of whether Facts.Outclasses could find something for a router that this node holds.
-func MayBeOutclassed(v nodeview.View, router string) bool {
-	block, priority := config.Block(router), v.Priorities[router]
-	ports, lost := v.Ports[block], v.Reach.Routes[block].LostRoutes
-	if priority.LastResort || priority.Unsure || len(ports.Missing)+len(ports.Hung) > 0 {
-		return true
-	}
-	return slices.ContainsFunc(v.Peers, func(p peermsg.Peer) bool {
-		r := p.Router(router)
-		return slices.ContainsFunc(ports.Closed, r.OpenPorts.Has) || slices.ContainsFunc(lost.All(), r.DefaultRoutes.Has) ||
-			len(downOnlyIn(v.Reach.Networks, p.Networks)) > 0
-	})
-}
 
 // Outclasses returns the fault for which the master of f.Routers should hand them over to a successor, or the zero value
 // if it shouldn't. It should if it has every fault that the successor has, and more. A failed tracker on the master also

@@ -65,7 +65,7 @@ func (m Memory) afterComparing(s *Situation) Memory {
 	if s.Node.State == vrrp.Backup || (isMaster && !outclassed && !s.Node.Wanted) {
 		m.Trying = false
 	}
-	if !within(retryTime, m.GaveWayAt, s.Now) {
+	if !m.Trying && !s.Node.Unsure && !within(calmTime, m.GaveWayAt, s.Now) {
 		m.GaveWayAt = time.Time{}
 	}
 
