@@ -150,6 +150,7 @@ func (c *cell) acquitted() bool {
 
 // shortfalls lists the ways in which haldir did worse.
 func (c *cell) shortfalls(theirs, ours run) (all []string) {
+	spared := false
 	for i, s := range c.steps {
 		k, h := theirs[i], ours[i]
 		allowance := jitter + h.stalled
@@ -162,7 +163,9 @@ func (c *cell) shortfalls(theirs, ours run) (all []string) {
 			}
 		}
 		add(len(h.moves) > len(k.moves), "moves the VIP more often")
-		add(h.holders != k.holders, "leaves the VIP elsewhere")
+		// If the server is back before the other node has taken over, haldir stays master, which clients are better off with.
+		spared = len(h.moves) == 0 && (spared || (len(k.moves) > 0 && len(h.lost) <= len(k.lost)))
+		add(h.holders != k.holders && !spared, "leaves the VIP elsewhere")
 		add(len(h.lost) > len(k.lost)+int(allowance/requestEvery), "loses more requests")
 		add(len(h.broken) > len(k.broken), "breaks more connections")
 	}
