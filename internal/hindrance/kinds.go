@@ -2,7 +2,6 @@ package hindrance
 
 import (
 	"cmp"
-	"strings"
 )
 
 // row holds everything that follows from a kind.
@@ -11,7 +10,9 @@ type row struct {
 	level  level
 	effect Effect
 	cause  string // an api.Cause
-	words  func(Hindrance) string
+	state  string // an api.PairState; see Kind.PairState
+	// words and predicate implement Hindrance.String and Hindrance.Predicate.
+	words, predicate func(Hindrance) string
 }
 
 type class uint8
@@ -49,43 +50,62 @@ const (
 // Effect returns the effect of a kind.
 func (k Kind) Effect() Effect { return cmp.Or(kinds[k].effect, Blocks) }
 
+const (
+	ok      = "ok" // a replica counts as a good backup, or every healthy database pair would raise an alarm
+	differs = "differs"
+	unknown = "unknown"
+	lost    = "not redundant"
+)
+
 var kinds = map[Kind]row{
-	Stopped:     {ineligible, failure, Blocks, "stopped", says("haldir is stopped")},
-	Maintenance: {ineligible, warning, Blocks, "maintenance", detail},
-	Starting:    {ineligible, warning, Blocks, "starting", notChecked},
-	NotLeader:   {ineligible, warning, Blocks, "leader", says("not the leader")},
-	Tracker:     {ineligible, failure, Blocks, "tracker", detail},
-	Removed:     {ineligible, warning, Blocks, "configuration", detail},
-	Absent:      {ineligible, failure, Blocks, "network", detail},
-	Unheard:     {ineligible, failure, Blocks, "silent", detail},
-	Silent:      {ineligible, failure, Blocks, "silent", detail},
-	Vanished:    {ineligible, failure, Blocks, "silent", detail},
-	Outdated:    {ineligible, failure, Blocks, "starting", detail},
-	Truncated:   {ineligible, failure, Blocks, "configuration", detail},
+	Stopped:     {ineligible, failure, Blocks, "stopped", lost, says("haldir is stopped"), none},
+	Maintenance: {ineligible, warning, Blocks, "maintenance", lost, detail, none},
+	Starting:    {ineligible, warning, Blocks, "starting", lost, notChecked, isStarting},
+	NotLeader:   {ineligible, warning, Blocks, "leader", ok, says("not the leader"), none},
+	Tracker:     {ineligible, failure, Blocks, "tracker", lost, detail, none},
+	Removed:     {ineligible, warning, Blocks, "configuration", lost, detail, none},
+	Absent:      {ineligible, failure, Blocks, "network", lost, detail, isAbsent},
+	Unheard:     {ineligible, failure, Blocks, "silent", unknown, detail, none},
+	Silent:      {ineligible, failure, Blocks, "silent", lost, detail, says("is silent")},
+	Vanished:    {ineligible, failure, Blocks, "silent", lost, detail, says("is silent")},
+	Outdated:    {ineligible, failure, Blocks, "starting", lost, detail, detail},
+	Truncated:   {ineligible, failure, Blocks, "configuration", unknown, detail, none},
 
-	Host:          {lack, failure, Blocks, "host", detail},
-	Address:       {lack, failure, Inferred, "host", detail},
-	ServerDown:    {lack, failure, Blocks, "tracker", areDown},
-	ServerNeverUp: {lack, failure, Blocks, "tracker", withPredicate("was never up", "were never up")},
-	TrackerDown:   {lack, warning, Declared, "tracker", areDown},
-	NoResult:      {lack, warning, Moves, "tracker", says("a tracker has no result")},
-	UnitFailed:    {lack, failure, Blocks, "resource", detail},
-	UnitStopped:   {lack, failure, Blocks, "resource", withPredicate("was stopped", "were stopped")},
-	UnitElsewhere: {lack, failure, Blocks, "resource", detail},
-	FailedBefore:  {lack, failure, Blocks, "resource", detail},
-	Pools:         {lack, failure, Inferred, "real-servers", detail},
-	Unchecked:     {lack, warning, Inferred, "starting", detail},
-	Firewall:      {lack, failure, MovesOnce, "firewall", before("the firewall closes")},
-	NotListening:  {lack, failure, Moves, "host", before("nothing listens on")},
-	Hangs:         {lack, failure, Moves, "traffic", before("the server has stopped accepting connections on")},
-	NoRoute:       {lack, failure, Moves, "network", before("there's no")},
-	NoCarrier:     {lack, failure, Moves, "network", before("the link is down to")},
-	TooOld:        {lack, failure, Inferred, "host", detail},
+	Host:       {lack, failure, Blocks, "host", lost, detail, none},
+	Address:    {lack, failure, Inferred, "host", lost, aboutVIP, none},
+	ServerDown: {lack, failure, Blocks, "tracker", lost, areDown, none},
+	ServerNeverUp: {
+		lack, failure, Blocks, "tracker", lost, withPredicate("was never up", "were never up"), none,
+	},
+	TrackerDown: {lack, warning, Declared, "tracker", lost, areDown, none},
+	NoResult:    {lack, warning, Moves, "tracker", unknown, says("a tracker has no result"), none},
+	UnitFailed:  {lack, failure, Blocks, "resource", lost, detail, none},
+	UnitStopped: {
+		lack, failure, Blocks, "resource", lost, withPredicate("was stopped", "were stopped"), none,
+	},
+	UnitElsewhere: {lack, failure, Blocks, "resource", lost, detail, none},
+	FailedBefore:  {lack, failure, Blocks, "resource", lost, detail, none},
+	Pools: {
+		lack, failure, Inferred, "real-servers", lost, detail, beforeFew("reaches too few real servers of"),
+	},
+	Unchecked: {
+		lack, warning, Inferred, "starting", lost, detail, beforeFew("has not yet checked the real servers of"),
+	},
+	Firewall:     {lack, failure, MovesOnce, "firewall", lost, before("the firewall closes"), none},
+	NotListening: {lack, failure, Moves, "host", lost, before("nothing listens on"), none},
+	Hangs: {
+		lack, failure, Moves, "traffic", lost, before("the server has stopped accepting connections on"), none,
+	},
+	NoRoute:   {lack, failure, Moves, "network", lost, before("there's no"), none},
+	NoCarrier: {lack, failure, Moves, "network", lost, before("the link is down to"), none},
+	TooOld:    {lack, failure, Inferred, "host", lost, detail, detail},
 
-	LastResort:   {drawback, failure, Blocks, "host", detail},
-	OtherConfig:  {drawback, warning, Inferred, "configuration", detail},
-	Weighted:     {drawback, warning, Inferred, "tracker", says("a tracker has lowered the priority")},
-	ClaimsToLead: {drawback, failure, Blocks, "leader", detail},
+	LastResort:  {drawback, failure, Blocks, "host", lost, detail, none},
+	OtherConfig: {drawback, warning, Inferred, "configuration", differs, detail, none},
+	Weighted: {
+		drawback, warning, Inferred, "tracker", lost, says("a tracker has lowered the priority"), none,
+	},
+	ClaimsToLead: {drawback, failure, Blocks, "leader", lost, detail, none},
 }
 
 // IsWarning reports whether a node with a hindrance of this kind may still be healthy. That's never true of a kind from
@@ -101,35 +121,5 @@ func (h Hindrance) Cause() string {
 	return cmp.Or(kinds[h.Kind].cause, kinds[Host].cause)
 }
 
-func detail(h Hindrance) string { return cmp.Or(h.Detail, string(h.Kind)) }
-
-func says(text string) func(Hindrance) string { return func(Hindrance) string { return text } }
-
-// before returns words that end with the subjects.
-func before(text string) func(Hindrance) string {
-	return func(h Hindrance) string { return text + " " + strings.Join(h.Subjects.All(), " and ") }
-}
-
-// withPredicate returns words that start with the subjects, as in "a and b are down".
-func withPredicate(singular, plural string) func(Hindrance) string {
-	return func(h Hindrance) string {
-		if names := h.Subjects.All(); len(names) > 1 {
-			return strings.Join(names, " and ") + " " + plural
-		}
-		return h.Subjects.First() + " " + singular
-	}
-}
-
-func areDown(h Hindrance) string {
-	if h.Subjects.First() == "" {
-		return "a tracker or the host has a fault"
-	}
-	return withPredicate("is down", "are down")(h)
-}
-
-func notChecked(h Hindrance) string {
-	if h.Subjects.First() == "" {
-		return "tracker not checked"
-	}
-	return strings.Join(h.Subjects.All(), " not checked yet, ") + " not checked yet"
-}
+// PairState returns the api.PairState of a virtual router whose only backup has a hindrance of this kind.
+func (k Kind) PairState() string { return cmp.Or(kinds[k].state, lost) }

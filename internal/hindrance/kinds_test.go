@@ -31,6 +31,9 @@ func TestEveryKindHasACompleteRow(t *testing.T) {
 				t.Errorf("%s has no %s", kind, column.Name)
 			}
 		}
+		if !declared("../api/states.go", "PairState")[row.state] {
+			t.Errorf("%s has the state %q, which isn't an api.PairState", kind, row.state)
+		}
 		if !causes[row.cause] {
 			t.Errorf("%s has the cause %q, which isn't an api.Cause", kind, row.cause)
 		}

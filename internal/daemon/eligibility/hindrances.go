@@ -129,7 +129,7 @@ func (f Facts) Objections(r Router, from, to Member) Hindrances {
 	}
 	all = slices.Concat(all, f.Losses(r, from, to), f.Risks(r, from, to))
 	if n, _ := f.Node(to.Node); n.TooOld {
-		all = append(all, hindrance.Of(hindrance.TooOld))
+		all = append(all, tooOld)
 	}
 	return all
 }

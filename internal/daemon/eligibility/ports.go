@@ -60,16 +60,18 @@ func (r Router) isForClients(port string) bool {
 	return slices.ContainsFunc(r.Trackers, checks) && !slices.ContainsFunc(r.Members, hasOtherPort)
 }
 
-// compareFirewalls sets the master's Outage if its firewall closes a client port that's open on another node. As long
-// as the master has some other port open, it can't tell on its own whether that's deliberate. Routers with IPVS
-// services are skipped, because there the master knows which ports must be open and can see whether clients get
-// through.
-func (r *Router) compareFirewalls() {
+// comparePorts sets the master's Outage if it turns clients away on a port that another node would serve. It can't tell
+// on its own whether that's deliberate, unless it has IPVS services, whose ports it knows.
+func (r *Router) comparePorts() {
 	i := slices.IndexFunc(r.Members, func(m Member) bool { return m.Master })
 	if i < 0 || r.Members[i].Outage != "" || len(r.Services) > 0 {
 		return
 	}
 	master := &r.Members[i]
+	if missing := r.UnservedPorts(*master); len(missing) > 0 {
+		master.Outage = hindrance.Of(hindrance.NotListening, missing...).String()
+		master.Remedy = ListenRemedy(master.Node, missing)
+	}
 	closed := r.ClientPorts(master.ClosedPorts)
 	for _, other := range r.Members {
 		if port, found := slicesx.Find(closed, other.OpenPorts.Has); found {
@@ -96,19 +98,6 @@ func (r Router) UnservedPorts(member Member) []string {
 	return slicesx.Filter(member.MissingPorts.All(), func(port string) bool {
 		return slices.ContainsFunc(r.Members, func(other Member) bool { return other.NeededPorts.Has(port) })
 	})
-}
-
-// compareListeners sets the master's Outage if it doesn't listen on a port that clients used on the previous master.
-func (r *Router) compareListeners() {
-	i := slices.IndexFunc(r.Members, func(m Member) bool { return m.Master })
-	if i < 0 || r.Members[i].Outage != "" {
-		return
-	}
-	master := &r.Members[i]
-	if missing := r.UnservedPorts(*master); len(missing) > 0 {
-		master.Outage = hindrance.Of(hindrance.NotListening, missing...).String()
-		master.Remedy = ListenRemedy(master.Node, missing)
-	}
 }
 
 // ListenRemedy returns the advice for a node that doesn't listen on ports that clients use.

@@ -3,6 +3,7 @@ package eligibility
 import (
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/hindrance"
 	"github.com/haldir-lb/haldir/internal/util/versions"
 )
 
@@ -25,3 +26,6 @@ func predatesOldest(release string) bool {
 	}
 	return order < 0
 }
+
+var tooOld = hindrance.Of(hindrance.TooOld).
+	Described("runs a release before " + OldestRelease + ", which may not report its faults")

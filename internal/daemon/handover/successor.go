@@ -89,7 +89,7 @@ func (j judge) checkGiving(v config.VRRP, nodes ...string) api.Handover {
 		}
 		onlyLacks := len(objections.Lacks()) == len(objections)
 		refusal.NeedsForce = refusal.NeedsForce || onlyLacks
-		why := eligibility.Objection(objections[0])
+		why := objections[0].Objection()
 		all = append(all, fmt.Sprintf("%s cannot take over: %s", name, why))
 	}
 	refusal.Problem = strings.Join(all, "; ") + remedy
@@ -106,7 +106,7 @@ func (j judge) checkTaking(v config.VRRP) api.Handover {
 	if len(losses) == 0 {
 		return api.Handover{Router: v.Name}
 	}
-	problem := fmt.Sprintf("%s cannot take over: %s", j.Config.Node, eligibility.Objection(losses[0]))
+	problem := fmt.Sprintf("%s cannot take over: %s", j.Config.Node, losses[0].Objection())
 	return api.Handover{Router: v.Name, Problem: problem, NeedsForce: true}
 }
 

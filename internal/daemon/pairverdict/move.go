@@ -35,7 +35,7 @@ func (f facts) move(r eligibility.Router) string {
 			return "run haldir failover on " + master.Node
 		case other.CanTakeOver && len(objections.Tolerating(hindrance.TrackerDown, hindrance.TooOld)) == 0:
 			return fmt.Sprintf("run haldir failover --force on %s if %s can serve even though %s",
-				master.Node, other.Node, eligibility.Objection(objections[0]))
+				master.Node, other.Node, objections[0].Objection())
 		}
 	}
 	return ""

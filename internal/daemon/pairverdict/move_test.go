@@ -36,7 +36,7 @@ func TestRemedyNamesAMoveOnlyIfTheOtherNodeIsBetter(t *testing.T) {
 			master: member{Lack: dead},
 			tooOld: true,
 			want: "run haldir failover --force on a if b can serve even though " +
-				eligibility.Objection(hindrance.Of(hindrance.TooOld)),
+				"it runs a release before " + eligibility.OldestRelease + ", which may not report its faults",
 		},
 		"a maintenance": {
 			master:      member{Lack: dead},

@@ -38,11 +38,11 @@ func repairOf(r eligibility.Router, member eligibility.Member, n eligibility.Nod
 		return startServers(r, member), true
 	}
 	cause := cmp.Or(member.Lack, member.MissingAddress, member.Ineligible)
-	what := cmp.Or(eligibility.Clause(cause), "it is not taking part in the election")
+	what := cmp.Or(cause.String(), "it is not taking part in the election")
 	step = fmt.Sprintf("fix the problem on %s: %s%s", member.Node, what, details)
 	if lacksNothing(member) && keptOutByOperator(r, member) {
 		step = fmt.Sprintf("unless you took %s out of service on purpose, find out why %s there%s",
-			member.Node, eligibility.Clause(member.Ineligible), details)
+			member.Node, member.Ineligible.String(), details)
 	}
 	if t := r.Tracker(cause.Subjects.First()); t.Kind == config.TrackScript && !t.Leader && !member.Master {
 		step = "if the script only succeeds on a primary, add leader = true to its tracker; otherwise, " + step

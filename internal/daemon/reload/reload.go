@@ -408,7 +408,7 @@ func worseThanMaster(facts eligibility.Facts, r eligibility.Router) map[string]s
 	for _, member := range r.Members {
 		if losses := facts.Losses(r, master, member); len(losses) > 0 {
 			all[member.Node] = fmt.Sprintf("clients are worse off if %s takes over: %s",
-				member.Node, eligibility.Objection(losses[0]))
+				member.Node, losses[0].Objection())
 		}
 	}
 	return all
