@@ -47,5 +47,5 @@ func (n *Notify) hasRoleScript() bool {
 }
 
 // MayStartServers reports whether a virtual router has units or scripts, which may set the host up for clients only once
-// this node is master. What a backup lacks then says little about what it would lack as master.
+// this node is master. A backup that lacks a port or a route may then still have it as master.
 func (c *Config) MayStartServers(v VRRP) bool { return len(v.Units) > 0 || c.RunsRoleScript(v) }
