@@ -73,12 +73,13 @@ notify.master = { url = "https://127.0.0.1/hook" }
 	h.await("haldir status | grep '^https .* up '", "https")
 }
 
-func TestFallEndsTheFlappingThatANotifyScriptCauses(t *testing.T) {
+func TestVIPSettlesAfterANotifyScriptRestartsItsServerInTheBackground(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	web1 := s.host("web1").plug("eth0", "lan", "192.0.2.2/24")
 	web2 := s.host("web2").plug("eth0", "lan", "192.0.2.3/24")
-	// The "server" is down while /run/restarting exists. The script doesn't wait for it, so the failure counts.
+	// The "server" is down while /run/restarting exists. The script doesn't wait for it, so the first failure on each
+	// node counts, and tells haldir how long a restart takes.
 	const restart = "#!/bin/sh\ntouch /run/restarting; (sleep 4; mv /run/restarting /run/restarted) >/dev/null 2>&1 &\n"
 	const config = plainPair + `keep_if_all_down = true
 track = [{ script = ["/bin/sh", "-c", "test ! -e /run/restarting"], every = "300ms", fall = 3 }]
@@ -89,12 +90,7 @@ notify = { master = ["/usr/local/sbin/restart"], user = "root" }
 		h.Write(testsite.ConfigPath, config, 0o644)
 		h.Start("haldir run")
 	}
-	web1.awaitMention("haldir status", "raise the tracker's fall")
-
-	for _, h := range []host{web1, web2} {
-		h.Write(testsite.ConfigPath, strings.Replace(config, "fall = 3", "fall = 30", 1), 0o644)
-		h.run("haldir reload")
-	}
+	web2.await("test -e /run/restarted", "")
 	web1.await("test ! -e /run/restarting && haldir status | grep -E 'web1 .here. +master +150'", "")
 	web2.await("test ! -e /run/restarting && rm -f /run/restarted", "")
 	web1.await("haldir failover", "")

@@ -178,6 +178,7 @@ func (s *stranger) forgeMessages(from netip.Addr) {
 			RunID:        "made up by " + from.String() + " for " + n.Name,
 			Seq:          1 << 40,
 			ConfigDigest: "another",
+			Addresses:    s.Spec.VIPs(), // without them, it could be a node of another pair with the same names
 			Maintenance:  true,
 			Reason:       "made up",
 			Routers:      []peermsg.Router{{Name: lab.RouterName, State: "master", Priority: 254}},
