@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/api/journal"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/supervisor"
+	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/vrrpstate"
 	"github.com/haldir-lb/haldir/vrrp"
@@ -100,6 +101,21 @@ func (d *Drill) otherFault(run *runState, all []api.OtherEvents) string {
 				return fmt.Sprintf("a tracker of %s went down on %s", e.Subject, node.Node)
 			case linkDown && node.Node != d.Plan.Node && !sharedCable:
 				return fmt.Sprintf("the link of %s went down on %s", e.Subject, node.Node)
+			}
+		}
+	}
+	return ""
+}
+
+// leftElection describes another node that took part in an election before the drill and no longer does, or returns an
+// empty string. Without a pair key there are no events of that node, so its status is all that a drill can go by.
+func leftElection(before, now api.Status) string {
+	for _, was := range before.Directors {
+		current, _ := directorStatus(now, was.Node)
+		for _, r := range current.Routers {
+			tookPart := func(old api.PeerRouter) bool { return old.Name == r.Name && old.State != vrrpstate.Init }
+			if r.State == vrrpstate.Init && slices.ContainsFunc(was.Routers, tookPart) {
+				return fmt.Sprintf("%s left the election of %s%s", was.Node, r.Name, phrase.IfSet(" (%s)", r.Hindrance))
 			}
 		}
 	}

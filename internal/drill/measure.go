@@ -96,7 +96,7 @@ func (d *Drill) finishMeasuring(run *runState) {
 		run.captured, _ = run.stopCapture() // after an error, it still returns the packets recorded until then
 	}
 	run.events = d.events(ctx, run.began)
-	run.disturbed = cmp.Or(run.disturbed, d.otherFault(run, run.events))
+	run.disturbed = cmp.Or(run.disturbed, d.otherFault(run, run.events), leftElection(run.before, run.after))
 }
 
 // events returns the events of this node and of the other nodes that answer.

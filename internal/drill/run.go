@@ -349,7 +349,7 @@ func (d *Drill) awaitRecovery(run *runState) {
 
 // hasUnrelatedFailure reports whether the status or the events show a failure that the drill did not cause.
 func (d *Drill) hasUnrelatedFailure(run *runState, s api.Status) bool {
-	if Disturbance(run.before, s) != "" {
+	if Disturbance(run.before, s) != "" || leftElection(run.before, s) != "" {
 		return true
 	}
 	events := d.events(context.Background(), run.began)

@@ -10,7 +10,7 @@ import (
 )
 
 // TestADrillInWhichATrackerFailsIsNotMeasured lets a tracker fail on each node, after the backup has
-// taken over.
+// taken over. The pair has no key, so d1 doesn't get the events of d2.
 func TestADrillInWhichATrackerFailsIsNotMeasured(t *testing.T) {
 	spec := forSlowMachine(lab.DefaultSpec(lab.ForwardNone))
 	spec.Lab.Extra = "track = [{ interface = \"lo\" }]\n"
@@ -30,8 +30,8 @@ func TestADrillInWhichATrackerFailsIsNotMeasured(t *testing.T) {
 		got := <-said
 		p.setUplink(n, true)
 		text := strings.Join(strings.Fields(got), " ")
-		namesTracker := strings.Contains(text, "tracker ") && strings.Contains(text, " went down")
-		if !strings.Contains(text, "Not measured: ") || !namesTracker {
+		cause := []string{" went down", "left the election of lab (interface lo is down"}[i]
+		if !strings.Contains(text, "Not measured: ") || !strings.Contains(text, cause) {
 			t.Errorf("a tracker of %s failed, but the output of the drill is %q", n.Name, got)
 		}
 		// Depending on timing, d1's failback is either refused, or accepted and completed once the tracker is back.
@@ -54,11 +54,13 @@ func TestADrillInWhichATrackerFailsIsNotMeasured(t *testing.T) {
 	}
 }
 
-// d1 learns only afterwards that d2 lost its link.
+// d1 learns only afterwards that d2 lost its link, from its events.
 func TestADrillInWhichTheOtherNodeIsCutOffIsNotMeasured(t *testing.T) {
-	p := newPair(t, forSlowMachine(lab.DefaultSpec(lab.ForwardNone)))
+	p := newKeyed(t, forSlowMachine(lab.DefaultSpec(lab.ForwardNone)))
+	p.writeKeys(p.newKey(), p.d1, p.d2)
 	for _, fault := range []string{"interface", "node"} {
 		p.awaitHealthy()
+		p.awaitSharing()
 		said := make(chan string, 1)
 		go func() { said <- p.drill(fault, "--no-probe", "--for", "10s") }()
 		p.awaitState(p.d2, "master")
