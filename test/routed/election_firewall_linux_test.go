@@ -159,7 +159,7 @@ func TestRenumberedNodeIsNotShutOut(t *testing.T) {
 	testenv.Must(t, d1.haldir.Stop())
 	d2.awaitBothRouters(vrrpstate.Master)
 
-	d1.ip("address del 192.0.2.2/24 dev eth0", "address add 192.0.2.4/24 dev eth0")
+	d1.ip("address del 192.0.2.2/24 dev eth0", "address add 192.0.2.4/24 dev eth0", "route add default via 192.0.2.1")
 	d1.haldir.Start()
 
 	d1.awaitBothRouters(vrrpstate.Master)
