@@ -24,7 +24,7 @@ type LingerHost interface {
 	OpenConnections([]netip.Addr) ([]tcpconn.Connection, error)
 	// Listeners returns the addresses and ports on which this host accepts TCP connections.
 	Listeners() ([]netip.AddrPort, error)
-	// Refused returns the lingering VIPs and ports on which this host has just refused one of its own programs.
+	// Refused returns the lingering VIP and port of each connection from its own programs that this host has just refused.
 	Refused() ([]netip.AddrPort, error)
 	// LacksRoute reports whether the host has no route to a connection's remote address.
 	LacksRoute(tcpconn.Connection) bool

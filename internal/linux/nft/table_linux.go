@@ -57,6 +57,18 @@ func Extend(ctx context.Context, table Table) (changed bool, err error) {
 	return change(ctx, []Table{table}, (*transaction).extend)
 }
 
+// AddSets adds the missing sets of a table, and reports whether there were any. It does nothing if the kernel doesn't
+// have the table.
+func AddSets(ctx context.Context, table Table) (added bool, err error) {
+	return change(ctx, []Table{table}, func(tx *transaction, want Table, live Live) {
+		for _, set := range want.Sets {
+			if live.Exists {
+				tx.extendSet(want.id(), set, live)
+			}
+		}
+	})
+}
+
 // change reads tables, lets a function plan the changes of each, and commits them together.
 func change(ctx context.Context, tables []Table, plan func(*transaction, Table, Live)) (changed bool, err error) {
 	tx, err := begin()

@@ -44,6 +44,7 @@ const (
 	sourcePortAt      = 0
 	destinationPortAt = 2
 	sequenceAt        = 4
+	ackAt             = 8
 	flagsAt           = 13
 )
 

@@ -13,20 +13,19 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/nft"
 )
 
-// refusedSet returns the nftables set of the hidden VIPs and ports on which this host has recently refused a connection
-// from one of its own programs.
+// refusedSet returns the nftables set of the connections to hidden VIPs that this host has recently refused its own
+// programs. Each key starts with the VIP and its port.
 func (f family) refusedSet() nft.Set {
-	return nft.Set{Name: "refused" + f.version, Key: f.endpointType(), Capacity: 1 << 16, Timeout: 5 * time.Second}
+	return nft.Set{Name: "refusals" + f.version, Key: f.connectionType(), Capacity: 1 << 16, Timeout: 30 * time.Second}
 }
 
 // refusalsChain returns the chain that notes when this host refuses a connection from one of its own programs:
 //
-//	oifname lo ip saddr ADDRESS tcp flags == rst|ack tcp sequence 0 add @refused { ip saddr . tcp sport }
+//	oifname lo ip saddr ADDRESS tcp flags == rst|ack tcp sequence 0 add @refusals { CONNECTION }
 func (h Hidden) refusalsChain() nft.Chain {
 	f := familyOf(h.Address)
 	onLoopback := meta(expr.MetaKeyOIFNAME, expr.CmpOpEq, interfaceName("lo")...)
-	endpoint := f.loadEndpoint(0, f.sourceAt, sourcePortAt)
-	rule := slices.Concat(onLoopback, nft.MatchRefusal(h.Address), endpoint, addTo(f.refusedSet().Name))
+	rule := slices.Concat(onLoopback, nft.MatchRefusal(h.Address), f.loadConnection(), addTo(f.refusedSet().Name))
 	return outputChain("refusals-"+chainName(h.Address), rule)
 }
 
@@ -55,8 +54,8 @@ func outputChain(name string, rule nft.Rule) nft.Chain {
 	}
 }
 
-// Refused returns the hidden VIPs and ports on which this host has refused a connection from one of its own programs in
-// the last few seconds.
+// Refused returns the hidden VIP and port of each connection that this host has refused one of its own programs in the
+// last half minute.
 func Refused() (refused []netip.AddrPort, err error) {
 	for _, f := range []family{ipv4, ipv6} {
 		keys, err := nft.Elements(nft.Table{Family: nftables.TableFamilyINet, Name: HiddenTable}, f.refusedSet().Name)
@@ -64,7 +63,7 @@ func Refused() (refused []netip.AddrPort, err error) {
 			return nil, fmt.Errorf("reading the nftables table %s: %w", HiddenTable, err)
 		}
 		for _, key := range keys {
-			if len(key) == int(f.endpointType().Bytes) {
+			if len(key) == int(f.connectionType().Bytes) {
 				address, _ := netip.AddrFromSlice(key[:f.address.Bytes])
 				refused = append(refused, netip.AddrPortFrom(address, binary.BigEndian.Uint16(key[f.address.Bytes:])))
 			}

@@ -56,7 +56,6 @@ func TestOnlyAStalledConnectionIsGivenUp(t *testing.T) {
 			stalled := s.connect()
 			healthy := s.connect()
 			s.handOver(r)
-			testenv.Must(t, roundTrip(stalled))
 			s.dropReplies(stalled)
 			if err := roundTrip(stalled); !errors.Is(err, syscall.ECONNRESET) {
 				t.Errorf("error %v, want a reset", err)
@@ -75,6 +74,44 @@ func TestOnlyAStalledConnectionIsGivenUp(t *testing.T) {
 				t.Errorf("%d connections count as stalled, want 1", got)
 			}
 		})
+	}
+}
+
+func TestConnectionThatHasWorkedSurvivesADropout(t *testing.T) {
+	for name, r := range watchedRelays() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSegment(t)
+			s.sendTo(1)
+			conn := s.connect()
+			s.handOver(r)
+			testenv.Must(t, roundTrip(conn))
+			before := s.tally(r).Segments
+			s.dropReplies(conn)
+			answered := make(chan error, 1)
+			go func() { answered <- roundTrip(conn) }()
+			testenv.Await(t, "the copy at which a stalled connection is reset", func() bool {
+				tally := s.tally(r)
+				return tally.Segments+tally.Stalled >= before+6
+			})
+			s.run(s.client, "nft", "flush ruleset")
+			testenv.Must(t, <-answered)
+		})
+	}
+}
+
+// Such a connection may be a NAT gateway's own.
+func TestConnectionWithoutAServerHereIsGivenUpAlthoughItHasWorked(t *testing.T) {
+	t.Parallel()
+	s := newSegment(t)
+	testenv.Must(t, s.listeners[2].Close())
+	s.sendTo(1)
+	conn := s.connect()
+	s.handOver(watchedRelays()["proxy"])
+	testenv.Must(t, roundTrip(conn))
+	s.dropReplies(conn)
+	if err := roundTrip(conn); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("error %v, want a reset", err)
 	}
 }
 
