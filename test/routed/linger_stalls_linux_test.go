@@ -100,6 +100,7 @@ func (p *lingerPair) isItsOwnClient() {
 	testenv.Must(p.T, server.Close())
 	for i, vip := range vips {
 		reaches(vips[len(vips)-1], closedPort) // which must not end that VIP's linger
+		reaches(vip, stoppedPort)              // and neither must a single request
 		testenv.Must(p.T, askAll(old[i:]))
 		testenv.Await(p.T, "the new master's server", func() bool { return reaches(vip, stoppedPort) })
 		p.one.awaitLog("WARN", fmt.Sprint("refused at ", netip.AddrPortFrom(vip, stoppedPort)))

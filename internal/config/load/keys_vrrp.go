@@ -128,7 +128,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		parts: valueOf(func(v *config.VRRP) any { return v.Preempt }),
 		help: "Lets a node with a higher priority take the VIPs from a working master. Set it to false if you'd " +
 			"rather leave them where they are when that node comes back. After a pause that `max_pause` covers, the " +
-			"preferred node takes them back either way. If a tracker has leader = true, the default changes to " +
+			"master gets them back either way. If a tracker has leader = true, the default changes to " +
 			"false.",
 	},
 	key{
@@ -286,7 +286,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	},
 	key{
 		name:   "linger",
-		kind:   span{high: time.Minute},
+		kind:   span{high: 24 * time.Hour},
 		sample: `"30s"`,
 		traits: omitEmpty | addedLater,
 		ptr:    ptrOf(func(v *config.VRRP) *time.Duration { return &v.Linger }),
@@ -301,7 +301,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 		help: "How long the old master keeps serving its open TCP connections after a handover, while new " +
 			"connections go to the new master, so that planned work doesn't cut off clients (see " +
 			"docs/connections.md). The nodes must be on the same Ethernet segment, and you can't combine it with " +
-			"`units`, `move` or a `leader` tracker. " +
+			"`units`, `move` or a `leader` tracker. Stopping haldir or rebooting shortens it to a minute. " +
 			"Default: `\"30s\"` for a plain LVS pair (see docs/reference/linger.md), otherwise `\"0s\"`, " +
 			"which turns it off.",
 	},

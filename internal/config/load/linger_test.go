@@ -18,8 +18,8 @@ addresses = ["192.0.2.100/24"]
 func TestLingerIsRefusedWhereItCannotWork(t *testing.T) {
 	const linger = "linger = \"10s\"\n"
 	tests := map[string]string{
-		`linger = "-1s"`:                     "1m",
-		`linger = "61s"`:                     "1m",
+		`linger = "-1s"`:                     "24h",
+		`linger = "25h"`:                     "24h",
 		linger + `units = ["wg.service"]`:    "its units run only on the master",
 		linger + `move.take = ["/bin/true"]`: "a cloud delivers packets",
 		linger + `track = [{ check = { port = 8008 }, leader = true }]`: "no longer the leader",

@@ -75,7 +75,7 @@ type Node interface {
 	// Exclude puts this node into maintenance mode, which keeps it out of all elections. If m is nil, it ends
 	// maintenance mode.
 	Exclude(ctx context.Context, m *api.Maintenance) error
-	// Withdraw withdraws the anycast VIPs until the given time, because the host is shutting down.
+	// Withdraw withdraws the anycast VIPs and shortens lingers until the given time, because the host is shutting down.
 	Withdraw(ctx context.Context, until time.Time) error
 	// AwaitHost waits until the current VRRP roles have been applied to the kernel, such as by adding or removing VIPs.
 	AwaitHost(ctx context.Context) (apply.Outcome, error)

@@ -20,10 +20,8 @@ func (p *Procedures) ShutDown(ctx context.Context, request api.FailoverRequest) 
 	if err != nil {
 		return api.FailoverResult{}, err
 	}
-	if len(s.Config.Anycast) > 0 {
-		if err := p.node.Withdraw(ctx, s.Now.Add(shutdownTimeout)); err != nil {
-			return api.FailoverResult{}, fmt.Errorf("withdrawing the anycast addresses: %w", err)
-		}
+	if err := p.node.Withdraw(ctx, s.Now.Add(shutdownTimeout)); err != nil {
+		return api.FailoverResult{}, fmt.Errorf("preparing for the shutdown: %w", err)
 	}
 	if len(s.Routers) > 0 {
 		result, err = p.Failover(ctx, request)
