@@ -107,6 +107,14 @@ func TestPreferredNodeReturnsFromSomeFaultsWithoutPreemption(t *testing.T) {
 	}
 }
 
+func TestAnyMasterReturnsFromAPause(t *testing.T) {
+	timers := Timers{Stays: map[string]bool{"edge": true}, Pause: 2 * time.Second}
+	p, err := NewPlan(Fault{Moves: true, Deafens: true}, nil, time.Second, timers, healthyStatus())
+	if err != nil || len(p.Stays) > 0 {
+		t.Errorf("the plan is %+v, %v", p, err)
+	}
+}
+
 func TestPlanWithoutPreemption(t *testing.T) {
 	notPreempting := Timers{Stays: map[string]bool{"edge": true}}
 	p, err := defaultPlan(failoverFault, notPreempting, healthyStatus())

@@ -19,6 +19,9 @@ func TestLingerWithFaults(t *testing.T) {
 		"failed tracker with a weight": func(p *lingerPair) { p.losesUplink(", weight = -100") },
 		"file, then a failed tracker":  (*lingerPair).isSwitchedOff,
 		"link that returns":            (*lingerPair).losesLinkForAMoment,
+		"pause of the first node":      (*lingerPair).pausesFirstNode,
+		"pause of the second node":     func(p *lingerPair) { p.pausesSecondNode("preempt = false") },
+		"pause after a failover":       func(p *lingerPair) { p.pausesSecondNode("preempt = true") },
 		"link that flaps":              (*lingerPair).hasFlappingLink,
 		"dead uplink, second network":  (*lingerPair).losesOneOfTwoNetworks,
 		"port that filters sources":    (*lingerPair).hasFilteredPort,
@@ -96,6 +99,39 @@ func (p *lingerPair) losesLinkForAMoment() {
 	p.two.awaitLingering(lingering)
 	testenv.Must(p.T, askAll(idle))
 	recent.finish()
+}
+
+// pausesFirstNode freezes the preferred node, whose stand-in then lingers without having been paused.
+func (p *lingerPair) pausesFirstNode() {
+	p.startServing("max_pause = '10s'\npreempt = false")
+	old := p.clientsOf("one")
+	p.one.haldir.Suspend()
+	p.two.awaitRole("master")
+	recent := p.clientsOf("two")
+	p.one.haldir.Resume()
+	p.two.awaitStatus("three seconds of the linger", func(s api.Status) bool {
+		return len(s.Lingers) == 1 && s.Lingers[0].Left.Duration() < 57*time.Second
+	})
+	p.wantNewConnectionsAt("one")
+	recent.finish()
+	old.finish()
+}
+
+// pausesSecondNode freezes a master that can't preempt, so the other node has to give the VIPs back.
+func (p *lingerPair) pausesSecondNode(keys string) {
+	p.startServing("max_pause = '10s'\n" + keys)
+	p.one.command("failover", 0)
+	p.two.awaitRole("master")
+	old := p.clientsOf("two")
+	p.two.haldir.Suspend()
+	p.one.awaitRole("master")
+	p.two.haldir.Resume()
+	p.one.awaitLog("WARN", "back from a pause")
+	p.one.awaitRole("backup")
+	p.one.awaitNoTraces()
+	p.two.awaitNoTraces()
+	p.wantNewConnectionsAt("two")
+	old.finish()
 }
 
 func (p *lingerPair) hasFlappingLink() {

@@ -1,6 +1,7 @@
 package director
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -45,12 +46,19 @@ func (d *Director) startAutomaticHandovers(v nodeview.View) {
 			d.resources.GaveWay(r.Name, v.Now)
 		case policy.Outclassed:
 			by = peermsg.ByHaldir
-			cause := fmt.Sprintf("%s on %s, unlike on %s", decision.Fault, v.Config.Node, decision.Successor)
-			d.Log.Warn("handing over", "node", v.Config.Node, "router", r.Name, "cause", cause)
-			d.record(journal.Event{
-				Kind: journal.KindOperator, Subject: "failover", To: "begins", By: "haldir", Reason: cause, Detail: r.Name,
-			})
+			d.explainHandover(v, r.Name, fmt.Sprintf("%s on %s, unlike on %s", decision.Fault, v.Config.Node, decision.Successor))
+		case policy.Displaced:
+			by = cmp.Or(decision.Memory.CededBy, by) // an operator's failover stands as it was
+			d.explainHandover(v, r.Name, "the previous master is back from a pause that max_pause covers")
 		}
 	}
 	d.handover.Offer(routers, by)
+}
+
+// explainHandover logs and records why this master is handing a router over without a command.
+func (d *Director) explainHandover(v nodeview.View, router, cause string) {
+	d.Log.Warn("handing over", "node", v.Config.Node, "router", router, "cause", cause)
+	d.record(journal.Event{
+		Kind: journal.KindOperator, Subject: "failover", To: "begins", By: "haldir", Reason: cause, Detail: router,
+	})
 }

@@ -118,6 +118,7 @@ func (e *Set) Advance(v nodeview.View, units Units, facts func() eligibility.Fac
 		if s.Node.State == vrrp.Master {
 			s.Node.MayBeOutclassed = e.faulty[config.Block(name)] || s.Node.Unsure || v.Priorities[name].LastResort
 			s.Node.LacksResources, s.Node.Wanted = units.Trouble(v, name)
+			s.Node.StandsIn, s.Node.PausedIsBack = standsIn(v, name)
 		}
 		s.Master = e.masters.of(name, s.Node.Since)
 		s.Master.RunsUnits = units.RunElsewhere(name)

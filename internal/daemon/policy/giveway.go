@@ -31,6 +31,8 @@ const (
 	NoResources Reason = "no-resources"
 	// Wanted means that a node that would preempt this master is waiting for its units to stop.
 	Wanted Reason = "wanted"
+	// Displaced means that the master that this node replaced is back within max_pause, and can't preempt.
+	Displaced Reason = "displaced"
 )
 
 // reasonToGiveWay returns why this node should hand over now, or "" if it shouldn't. m is the result of afterComparing.
@@ -42,6 +44,9 @@ func (s *Situation) reasonToGiveWay(m Memory) Reason {
 	case m.Trying && within(retryTime, m.GaveWayAt, s.Now):
 	case s.Node.Wanted:
 		return Wanted
+	// With preemption, this node was about to take over anyway, unless it had handed over.
+	case s.Node.PausedIsBack && (!s.Settings.Preempt || m.CededBy != ""):
+		return Displaced
 	case m.Stands, within(calmTime, m.GaveWayAt, s.Now):
 	case !m.GiveWayAt.IsZero() && !s.Now.Before(m.GiveWayAt):
 		return Outclassed
@@ -59,10 +64,10 @@ func (m Memory) afterComparing(s *Situation) Memory {
 	m.DownTrackers = s.Node.DownTrackers
 	m.Lacked = false
 
-	if s.Node.State == vrrp.Init || (isMaster && s.Node.Since.After(m.CededAt)) {
+	if s.Node.State == vrrp.Init || (isMaster && s.Node.Since.After(m.CededAt) && !s.Node.StandsIn) {
 		m.CededBy, m.CededAt = "", time.Time{}
 	}
-	if s.Node.State == vrrp.Backup || (isMaster && !outclassed && !s.Node.Wanted) {
+	if s.Node.State == vrrp.Backup || (isMaster && !outclassed && !s.Node.Wanted && !s.Node.PausedIsBack) {
 		m.Trying = false
 	}
 	if !m.Trying && !s.Node.Unsure && !within(calmTime, m.GaveWayAt, s.Now) {
