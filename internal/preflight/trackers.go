@@ -187,7 +187,7 @@ func findServer(t config.Tracker, servers localServers) (clue, remedy string) {
 	var elsewhere []string
 	for _, s := range candidates {
 		if usualServers[s.Program] && s.Accepts(t.Address) {
-			elsewhere = append(elsewhere, fmt.Sprintf("%s on port %d", s.Program, s.At.Port()))
+			elsewhere = append(elsewhere, fmt.Sprintf("%s listens on port %d", s.Program, s.At.Port()))
 		}
 	}
 

@@ -68,7 +68,7 @@ func TestFailedTrackersAreExplained(t *testing.T) {
 			tracker: check("tcp", 81),
 			result:  refused,
 			want: "tracker tcp is failing on this host: connection refused; nothing listens on TCP port 81, " +
-				"but nginx on port 8080",
+				"but nginx listens on port 8080",
 		},
 		{
 			name:    "a TCP check of a UDP server",
