@@ -138,7 +138,7 @@ func TestPageOfARealPair(t *testing.T) {
 	const timesOfMoves = ".entry:has(.move) > time"
 	times := b.text(timesOfMoves)
 
-	t.Log("the other node has the same moves at the same times, and knows when a maintenance ends")
+	t.Log("the other node has the same moves at the same times, and shows when maintenance ends")
 	b.open(page2)
 	b.await(".events", "Events on web2")
 	wantMovesOf(web2)

@@ -16,8 +16,8 @@ func TestCrashIsDatedWhenTheNodeWasLastAlive(t *testing.T) {
 		saved, want time.Time
 	}{
 		"the first start":         {},
-		"a stop":                  {earlier: []Event{start, stop, health}},
-		"a stop of many routers":  {earlier: []Event{stopped, health}},
+		"haldir stopped":          {earlier: []Event{start, stop, health}},
+		"many routers stopped":    {earlier: []Event{stopped, health}},
 		"saved last":              {[]Event{stop, start, health}, at(60), at(60)},
 		"an event last":           {[]Event{start, health}, at(20), at(30)},
 		"a second crash":          {[]Event{start, {Kind: KindCrash, At: at(5)}}, at(5), at(10)},
