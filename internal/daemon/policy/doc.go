@@ -42,8 +42,9 @@
 //
 // # Why a master handed over
 //
-// Apart from trouble with its units or cloud addresses, there's one reason, [Outclassed]: it had every fault that its
-// successor had, and more. eligibility.Facts.Outclasses compares the nodes, and giveway.go decides when to act on that.
+// The usual reason is [Outclassed]: it had every fault that its successor had, and more. eligibility.Facts.Outclasses
+// compares the nodes, and giveway.go decides when to act on that. The other reasons in that file cover units, cloud
+// addresses and a master that was only paused.
 //
 // # Safeguards only protect a healthy master
 //
