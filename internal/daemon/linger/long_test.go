@@ -87,3 +87,18 @@ func TestFailedNodeOnlyWaitsForAVIPThatCanReturn(t *testing.T) {
 		p.old.want("at the takeover", want...)
 	}
 }
+
+// Otherwise, whether a paused node gets the VIP back would depend on its connections.
+func TestLingerAfterAPauseIsReportedEvenWithoutConnections(t *testing.T) {
+	p := newPair(t, longest, longest)
+	router := &p.old.view.Routers[0]
+	router.MaxPause = 2 * time.Second
+	p.successor.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonMasterDown})
+	p.old.giveWay(vrrp.ReasonStalled)
+	p.old.count(0)
+	p.old.want("right after the pause", "hide")
+	p.pass(router.PauseTimeout())
+	if p.old.Addresses[vip].lingers() {
+		t.Error("the linger continues without connections")
+	}
+}
