@@ -19,7 +19,8 @@
 //
 //  1. Describe the load balancer's services in a [Cluster], and get this machine's [Host] from [ReadHost].
 //  2. Call [Desired]. It finds the services that list one of the host's addresses as a real server, and returns the
-//     [State] that they need. It doesn't touch the system.
+//     [State] that they need. It doesn't touch the system. Call [Runner.Desired] instead if a host that has left
+//     a pool should keep the VIP until its connections finish.
 //  3. Pass the State to [Runner.Apply], which makes the changes and reads them back. It's safe to repeat, even after
 //     a crash.
 //

@@ -94,14 +94,15 @@ func (k Keeper) withDefaults() *Keeper {
 type keeperRun struct {
 	*Keeper
 	log          *slog.Logger
-	cluster      Cluster   // the latest valid config
-	stamp        string    // the result of Stamp before the latest call of Load
-	state        State     // what the host should have; it may not have it yet after a failure
-	record       Record    // the status that report saves
-	missingSince time.Time // when an address of this host disappeared; zero if none is missing
-	retryAt      time.Time // the earliest time of the next attempt
-	checkedAt    time.Time // the last check of everything
-	stampedAt    time.Time // the last call of Stamp
+	cluster      Cluster       // the latest valid config
+	stamp        string        // the result of Stamp before the latest call of Load
+	state        State         // what the host should have; it may not have it yet after a failure
+	addresses    []HostAddress // the addresses of this host, as last read
+	record       Record        // the status that report saves
+	missingSince time.Time     // when an address of this host disappeared; zero if none is missing
+	retryAt      time.Time     // the earliest time of the next attempt
+	checkedAt    time.Time     // the last check of everything
+	stampedAt    time.Time     // the last call of Stamp
 }
 
 // Run keeps the host set up until ctx ends. A signal on the channel reload makes Run read the config again. At the end
@@ -163,7 +164,7 @@ func (k *keeperRun) begin(ctx context.Context, now time.Time) error {
 	k.stamp = stamp
 	k.stampedAt = now
 	k.record.Loaded = now
-	state, err := k.desired()
+	state, err := k.desired(ctx)
 	if err != nil {
 		return err
 	}
@@ -174,13 +175,14 @@ func (k *keeperRun) begin(ctx context.Context, now time.Time) error {
 	return nil
 }
 
-// desired returns the State for this host. The State is empty if no service lists the host.
-func (k *keeperRun) desired() (State, error) {
+// desired returns the State for this host. The State is empty if the host has no service.
+func (k *keeperRun) desired(ctx context.Context) (State, error) {
 	host, err := k.Host()
 	if err != nil {
 		return State{}, err
 	}
-	state, err := Desired(k.cluster, host)
+	k.addresses = host.Addresses
+	state, err := k.Runner.Desired(ctx, k.cluster, host)
 	if errors.Is(err, ErrNoService) {
 		k.record.Idle = err.Error()
 		return State{}, nil
@@ -288,13 +290,13 @@ const (
 // applyChanges computes the State for the current config and addresses. It applies that State if it has changed, or if
 // the parameter force is true. It returns false if there was nothing to do; the caller must then still verify the host.
 func (k *keeperRun) applyChanges(ctx context.Context, now time.Time, force bool) (handled bool) {
-	next, err := k.desired()
+	next, err := k.desired(ctx)
 	if err != nil {
 		k.failed(err, now)
 		return true
 	}
 	if !force {
-		brieflyMissing := k.trackAddressLoss(next, now)
+		brieflyMissing := k.trackAddressLoss(now)
 		if brieflyMissing {
 			return true
 		}
@@ -313,8 +315,8 @@ func (k *keeperRun) applyChanges(ctx context.Context, now time.Time, force bool)
 
 // trackAddressLoss updates missingSince, and logs a new loss. It reports whether an address of this host disappeared
 // less than lossDelay ago.
-func (k *keeperRun) trackAddressLoss(next State, now time.Time) (brieflyMissing bool) {
-	isGone := func(a HostAddress) bool { return !slices.Contains(next.Own, a) }
+func (k *keeperRun) trackAddressLoss(now time.Time) (brieflyMissing bool) {
+	isGone := func(a HostAddress) bool { return !slices.Contains(k.addresses, a) }
 	own, missing := slicesx.Find(k.state.Own, isGone)
 	if !missing {
 		k.missingSince = time.Time{}
@@ -368,6 +370,8 @@ func (k *keeperRun) report() {
 		k.Tell("invalid configuration, keeping the previous one: " + r.Refused)
 	case r.Idle != "":
 		k.Tell(r.Idle)
+	case k.state.Unlisted:
+		k.Tell("set up for " + strings.Join(r.Services, ", ") + ", although this host's config doesn't list it")
 	default:
 		k.Tell("real server of " + strings.Join(r.Services, ", "))
 	}

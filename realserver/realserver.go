@@ -18,6 +18,9 @@ type Host struct {
 	Addresses []HostAddress
 	// MTU maps each interface name to its MTU, in bytes.
 	MTU map[string]int
+	// Sessions holds the local addresses of open connections to VIPs that an earlier config gave this host.
+	// ReadHost leaves it empty, and Runner.Desired fills it in.
+	Sessions []netip.AddrPort
 }
 
 // HostAddress is an address and its interface.

@@ -21,8 +21,10 @@ func Owns(ifname string) bool {
 // State is what a host needs to be a real server. Every item lists the services that
 // need it. The slices are sorted and have no duplicates.
 type State struct {
-	// Own holds the addresses of this host that services list as real servers.
+	// Own holds the addresses of this host that services list as real servers, or would list.
 	Own []HostAddress `json:"own"`
+	// Unlisted is true if no service lists this host; see Desired.
+	Unlisted bool `json:"unlisted,omitempty"`
 	// Endpoints are the local addresses of the TCP connections of the services.
 	Endpoints []netip.AddrPort `json:"endpoints"`
 	// Sysctls lists the kernel settings. They are set before any VIP is added.
