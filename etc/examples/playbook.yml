@@ -13,12 +13,18 @@
   become: true
   serial: 1
   tasks:
-    - name: Copy the package and the config
+    - name: Copy the package
       ansible.builtin.copy:
-        src: "{{ item }}"
+        src: "{{ package }}"
         dest: /var/cache/
-        mode: preserve
-      loop: ["{{ package }}", "{{ config }}"]
+        mode: "0644"
+
+    # The config may contain passwords and webhook URLs, so only root may read it or this copy.
+    - name: Copy the config
+      ansible.builtin.copy:
+        src: "{{ config }}"
+        dest: /var/cache/
+        mode: "0600"
 
     - name: Install the package on Debian or Ubuntu
       ansible.builtin.apt:
@@ -80,7 +86,7 @@
         src: "/var/cache/{{ config | basename }}"
         remote_src: true
         dest: /etc/haldir/haldir.toml
-        mode: preserve
+        mode: "0600"
 
     - name: Enable the sandbox
       ansible.builtin.command:
