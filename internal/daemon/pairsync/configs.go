@@ -53,7 +53,8 @@ type otherConfig struct {
 type configs struct {
 	reloader *reload.Reloader
 	env      nodeview.Env
-	wake     func() // starts a sync with the other nodes
+	wake     func()                      // starts a sync with the other nodes
+	retire   func(context.Context) error // takes this node out of the election
 
 	// confirming counts the calls to Syncer.Confirm that are in progress. While there are any, this node keeps
 	// reporting its change as unconfirmed. Otherwise another node could confirm on its own after a sync, and the
@@ -67,13 +68,15 @@ type configs struct {
 	different     map[string]otherConfig // by node
 }
 
-// newConfigs returns a configs with the state that's saved in the state directory. wake starts a sync with the other
-// nodes.
-func newConfigs(r *reload.Reloader, state *statefile.Folder, env nodeview.Env, wake func()) *configs {
+// newConfigs returns a configs with the state that's saved in the state directory.
+func newConfigs(
+	r *reload.Reloader, state *statefile.Folder, env nodeview.Env, wake func(), retire func(context.Context) error,
+) *configs {
 	c := &configs{
 		reloader:      r,
 		env:           env,
 		wake:          wake,
+		retire:        retire,
 		confirmedFile: statefile.NewFile[api.Confirmed](state, ConfirmedFile, unsavedChange),
 		partnersFile:  statefile.NewFile[map[string]partnerInfo](state, "partners.json", unsavedPartners),
 		different:     make(map[string]otherConfig),
@@ -215,10 +218,19 @@ func (c *configs) compare(running *config.Config, known otherConfig, theirs api.
 	return known
 }
 
-// follow applies config files that were confirmed on another node while this node was away. A retry starts with a dry
-// run, so that only the first failure gets reported.
+// follow applies config files that were confirmed on another node while this node was away, or retires this node if
+// they no longer list it. A retry starts with a dry run, so that only the first failure gets reported.
 func (c *configs) follow(f follow, files []config.Text) {
 	ctx := c.onBehalfOf(f.from)
+	next, err := c.reloader.LoadTexts(files, config.HostValues{Node: c.reloader.State().Config.Node})
+	if err == nil && !next.Directs() {
+		if err = c.retire(ctx); err != nil {
+			err = fmt.Errorf("the pair's config no longer lists this node, but it can't leave the election: %w", err)
+		}
+		c.env.Problems.Set(unfollowed, err)
+		return
+	}
+
 	request := api.ReconfigureRequest{DryRun: true, Change: &api.Change{From: f.from, Files: files}}
 	if f.again {
 		check, err := c.reloader.Reconfigure(ctx, request, reload.AllNodes)

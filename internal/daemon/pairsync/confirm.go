@@ -71,12 +71,7 @@ func (p *Syncer) endWaits(
 		if !mayWait {
 			continue
 		}
-		other := peermsg.Peer{
-			Message:   peermsg.Message{Node: name},
-			Interface: last.Interface,
-			From:      last.Address,
-		}
-		client := p.link.Client(other, p.operatorName(ctx))
+		client := p.link.Client(last.peer(name), p.operatorName(ctx))
 		err := end(client)
 		switch {
 		case errors.Is(err, api.ErrInvalid): // it has no such change

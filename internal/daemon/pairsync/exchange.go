@@ -41,6 +41,7 @@ func (p *Syncer) Run(ctx context.Context) {
 	for {
 		p.node.RereadAdvertKeys(ctx)
 		p.ExchangeAll(ctx)
+		p.askUnheard()
 		p.configs.save() // retry if an earlier write failed
 		p.copyMoves(ctx)
 		select {

@@ -57,6 +57,9 @@ func (p *Syncer) Reload(ctx context.Context, request api.ReconfigureRequest) (ap
 	if err != nil {
 		return p.Reloader.Refuse(ctx, request, err)
 	}
+	others = slicesx.Filter(others, func(o api.Partnership) bool { // an absent node needn't follow its own removal
+		return o.Problem != silent || !removes(p.Reloader.State().Config, next.Config, o.Node)
+	})
 	if !p.Keyed() {
 		why := p.whyNoKey("this node has no pair key" + phrase.Remedy("see haldir pair key --help"))
 		return api.ReloadResult{}, api.Invalid("%s", why)

@@ -93,6 +93,8 @@ type Syncer struct {
 	// exchanges runs exchangeOnce for any number of callers, one run at a time.
 	exchanges syncx.Rounds[[]api.Partnership]
 
+	askingUnheard atomic.Bool // a sync that askUnheard has started is still running
+
 	last   atomic.Pointer[outcome] // the outcome of the last exchange; never nil
 	drains sync.Map                // each partner's real server drains, as desired.Overrides by node name
 }
@@ -115,7 +117,7 @@ func New(n Node, o Options, env nodeview.Env) *Syncer {
 	if o.Connect != nil {
 		p.link = o.Connect(p, env)
 	}
-	p.configs = newConfigs(o.Reloader, o.StateFolder, env, p.Wake)
+	p.configs = newConfigs(o.Reloader, o.StateFolder, env, p.Wake, p.retire)
 	p.moves = newMoves(o.LastMove, o.StateFolder, p.Wake)
 	p.Reloader.OnLocalChange(p.withdrawOffer)
 	p.Reloader.OnAutomaticRollback(func(ctx context.Context) { p.undoOnPartners(ctx, alsoReached) })
