@@ -22,6 +22,14 @@ type FailoverRequest struct {
 	Shutdown bool `json:"shutdown,omitempty"`
 	// Force hands over even if the successor would serve clients worse. Shutdown implies it.
 	Force bool `json:"force,omitempty"`
+	// Linger replaces the configured linger for this move, and may be up to 24 hours. Zero cuts the open connections.
+	Linger *Milliseconds `json:"linger_ms,omitempty"`
+}
+
+// FailbackRequest asks to move the virtual routers to their preferred nodes.
+type FailbackRequest struct {
+	// Linger replaces the configured linger for this move, and may be up to 24 hours. Zero cuts the open connections.
+	Linger *Milliseconds `json:"linger_ms,omitempty"`
 }
 
 // FailoverResult is the result of a handover.
@@ -67,7 +75,7 @@ type HandedConnections struct {
 	Cut       int    `json:"cut,omitempty"`       // how many cannot continue
 	Uncounted string `json:"uncounted,omitempty"` // why that number is unknown
 	KeptBy    string `json:"kept_by,omitempty"`   // the setting that would keep them, if there is one
-	NoLinger  string `json:"no_linger,omitempty"` // why the configured linger has not begun
+	NoLinger  string `json:"no_linger,omitempty"` // why the linger that was asked for has not begun
 	// Uncopied is why the connection sync had not sent the whole table when the handover began.
 	Uncopied string `json:"uncopied,omitempty"`
 }
@@ -91,6 +99,9 @@ type MaintenanceRequest struct {
 	For Milliseconds `json:"for_ms,omitempty"`
 	// Node is another node with the same pair key, or empty for this one.
 	Node string `json:"node,omitempty"`
+	// Linger replaces the configured linger for this move, and may be up to 24 hours. Zero cuts the open connections.
+	// It also applies to connections that are already finishing on the node.
+	Linger *Milliseconds `json:"linger_ms,omitempty"`
 }
 
 // MaxReason is the maximum length of the reason for a maintenance, in octets.

@@ -22,7 +22,7 @@ func (o operator) Failover(_ context.Context, r FailoverRequest) (FailoverResult
 	return FailoverResult{Refused: fmt.Sprint(r.Routers)}, o.err
 }
 
-func (o operator) Failback(context.Context) (FailoverResult, error) {
+func (o operator) Failback(context.Context, FailbackRequest) (FailoverResult, error) {
 	return FailoverResult{Refused: "at home"}, o.err
 }
 

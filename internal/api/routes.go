@@ -60,7 +60,7 @@ func routes(backend Backend, log *slog.Logger) http.Handler {
 	a.register("POST /"+Version+"/reconfigure", HandoverBound, withBody(maxExchange, backend.Reconfigure))
 	a.register("POST /"+Version+"/confirm", HandoverBound, withOptionalBody(maxRequest, backend.Confirm))
 	a.register("POST /"+Version+"/failover", HandoverBound, withBody(maxRequest, backend.Failover))
-	a.register("POST /"+Version+"/failback", HandoverBound, withoutBody(backend.Failback))
+	a.register("POST /"+Version+"/failback", HandoverBound, withOptionalBody(maxRequest, backend.Failback))
 	a.register("POST /"+Version+"/maintenance", HandoverBound, withBody(maxRequest, backend.Maintenance))
 	a.register("POST /"+Version+"/order", requestTimeout, withBody(maxRequest, backend.Order))
 	a.register("POST /"+Version+"/machine", requestTimeout, withBody(maxRequest, backend.Machine))

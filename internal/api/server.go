@@ -34,7 +34,7 @@ type Backend interface {
 	Failover(ctx context.Context, request FailoverRequest) (FailoverResult, error)
 	// Failback returns virtual routers to their preferred nodes, if this node is their master or may become their
 	// master.
-	Failback(ctx context.Context) (FailoverResult, error)
+	Failback(ctx context.Context, request FailbackRequest) (FailoverResult, error)
 	// Maintenance switches maintenance mode on or off, and waits until that is done.
 	Maintenance(ctx context.Context, request MaintenanceRequest) (MaintenanceResult, error)
 	// NoteDrill adds a journal entry about a drill, and returns it.

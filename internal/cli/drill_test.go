@@ -29,7 +29,7 @@ func (d drillBackend) NoteDrill(_ context.Context, n api.DrillNote) (api.DrillNo
 	return n, nil
 }
 
-func (d drillBackend) Failback(context.Context) (api.FailoverResult, error) {
+func (d drillBackend) Failback(context.Context, api.FailbackRequest) (api.FailoverResult, error) {
 	return api.FailoverResult{}, nil
 }
 

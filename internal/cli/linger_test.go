@@ -2,6 +2,7 @@ package cli_test
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -22,6 +23,7 @@ func (l *lingerBackend) Status(context.Context) (api.Status, error) {
 		return api.Status{}, nil
 	}
 	linger := api.LingerStatus{Router: "web", Connections: 2, Left: api.MillisecondsOf(time.Second)}
+	linger.Ports = []api.LingerPort{{Port: 443, Connections: 2}}
 	return api.Status{Lingers: []api.LingerStatus{linger}}, nil
 }
 
@@ -37,8 +39,21 @@ func TestMaintenanceSaysHowTheLingerEnded(t *testing.T) {
 	node := &lingerBackend{maintenance: done, asked: new(string)}
 	dir := serveBackend(t, node)
 	status, _, stderr := haldir("maintenance", "on", "--run-dir", dir)
-	const want = "waiting for 2 connections, 1s left\nlinger of web: ended (its time is over)\n"
+	const want = "waiting for 2 connections, 1s left (2 on port 443)\nlinger of web: ended (its time is over)\n"
 	if status != exitDone || stderr != want {
 		t.Errorf("exit status %d, %q; want %q", status, stderr, want)
+	}
+}
+
+func TestLingerFlagIsOnlySentIfGiven(t *testing.T) {
+	node := operatorBackend{asked: new(string)}
+	dir := serveBackend(t, node)
+	for _, command := range []string{"failover", "failback", "maintenance on"} {
+		for flag, want := range map[string]string{"": "", "--linger 0s": "0s", "--linger 30m": "30m0s"} {
+			haldir(append(strings.Fields(command+" "+flag), "--run-dir", dir)...)
+			if _, got, _ := strings.Cut(*node.asked, " linger "); got != want {
+				t.Errorf("%s %s asked for %q, want the linger %q", command, flag, *node.asked, want)
+			}
+		}
 	}
 }

@@ -56,16 +56,21 @@ won't take over if the other node fails.`,
 reboots. It won't take over, even if the other node fails, until you run haldir maintenance
 off or the time in --for is up.
 
-haldir refuses if no other node can take over, or if clients would be worse off there. If
-linger is on, the command waits for open TCP connections to finish.` + maintenanceHelp,
+haldir refuses if no other node can take over, or if clients would be worse off there.
+
+If the config sets a linger or you add --linger, the command waits for open TCP connections
+to finish, and shows how many are left on each port. Ctrl-C only stops the waiting. To give
+those connections more or less time, run the command again with another --linger.` + maintenanceHelp,
 		Example: `  haldir maintenance on --reason "new kernel"
   haldir maintenance on --for 2h
-  haldir maintenance on lvs2  # the other node`,
+  haldir maintenance on --linger 30m  # let long sessions finish
+  haldir maintenance on lvs2          # the other node`,
 		RunE: run,
 	}
 	on.Flags().StringVar(&request.Reason, "reason", "", reasonUsage)
 	on.Flags().DurationVar(&duration, "for", 0, "end maintenance mode after this long, such as 2h")
 	on.Flags().BoolVar(&request.Force, "force", false, forceUsage+" or no other node can take over")
+	addLinger(on, &request.Linger)
 	on.Flags().BoolVar(&c.noWait, "no-wait", false, "don't wait for lingering connections to finish")
 	off := &cobra.Command{
 		Use:   "off [NODE]",

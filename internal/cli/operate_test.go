@@ -3,6 +3,7 @@ package cli_test
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -20,18 +21,31 @@ type operatorBackend struct {
 }
 
 func (o operatorBackend) Failover(_ context.Context, r api.FailoverRequest) (api.FailoverResult, error) {
-	*o.asked = fmt.Sprintf("%+v", r)
+	*o.asked = withLinger(r, r.Linger)
 	return o.failover, o.err
 }
 
-func (o operatorBackend) Failback(context.Context) (api.FailoverResult, error) {
-	*o.asked = "failback"
+func (o operatorBackend) Failback(_ context.Context, r api.FailbackRequest) (api.FailoverResult, error) {
+	*o.asked = "failback" + lingerText(r.Linger)
 	return o.failover, o.err
 }
 
 func (o operatorBackend) Maintenance(_ context.Context, r api.MaintenanceRequest) (api.MaintenanceResult, error) {
-	*o.asked = fmt.Sprintf("%+v", r)
+	*o.asked = withLinger(r, r.Linger)
 	return o.maintenance, o.err
+}
+
+// withLinger formats a request, with the value of its linger instead of the pointer.
+func withLinger(request any, linger *api.Milliseconds) string {
+	pointer := regexp.MustCompile(` Linger:[^ }]+`)
+	return pointer.ReplaceAllString(fmt.Sprintf("%+v", request), "") + lingerText(linger)
+}
+
+func lingerText(linger *api.Milliseconds) string {
+	if linger == nil {
+		return ""
+	}
+	return " linger " + linger.Duration().String()
 }
 
 func TestOperatorCommands(t *testing.T) {

@@ -284,7 +284,7 @@ func (d *Drill) rescueClients(run *runState) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), d.Timers.Return+answerTimeout)
 	defer cancel()
-	if result, err := d.Client.Failback(ctx); err == nil && result.Done {
+	if result, err := d.Client.Failback(ctx, api.FailbackRequest{}); err == nil && result.Done {
 		d.Say("Took the VIPs back, because clients weren't getting answers. " +
 			"A router may be ignoring gratuitous ARP.")
 		d.Plan.Stays = nil

@@ -62,7 +62,7 @@ func (r *rehearsed) Failover(context.Context, api.FailoverRequest) (api.Failover
 	return api.FailoverResult{}, nil
 }
 
-func (r *rehearsed) Failback(context.Context) (api.FailoverResult, error) {
+func (r *rehearsed) Failback(context.Context, api.FailbackRequest) (api.FailoverResult, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.refusal != "" {

@@ -174,7 +174,7 @@ func (d describer) operation(verb, name string) object {
 				query(f.Name, d.comment(in, f), f.Type)
 			}
 		default:
-			required := in != reflect.TypeFor[api.ConfirmRequest]()
+			required := in != reflect.TypeFor[api.ConfirmRequest]() && in != reflect.TypeFor[api.FailbackRequest]()
 			operation["requestBody"] = object{"required": required, "content": content(d.schema(in))}
 		}
 	}
@@ -210,7 +210,7 @@ func (d describer) schema(t reflect.Type) object {
 		return object{"type": "number"}
 	case reflect.String:
 		return object{"type": "string"}
-	case reflect.Int, reflect.Int64, reflect.Uint8, reflect.Uint32, reflect.Uint64:
+	case reflect.Int, reflect.Int64, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
 		return object{"type": "integer"}
 	}
 	d.Errorf("%s has no schema", t)

@@ -2,6 +2,8 @@ package render
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,14 +21,29 @@ func Lingers(all []api.LingerStatus) string {
 	return b.String()
 }
 
-// LingerProgress sums up the connections that finish on this node, in one line.
-func LingerProgress(all []api.LingerStatus) string {
+// LingerProgress sums up the connections that finish on this node, in one line. It returns the counts on their
+// own as well, because the rest of the line changes every second.
+func LingerProgress(all []api.LingerStatus) (line, counts string) {
 	var sum api.LingerStatus
+	byPort := make(map[uint16]int)
 	for _, l := range all {
 		sum.Connections += l.Connections
 		sum.Left = max(sum.Left, l.Left)
+		for _, p := range l.Ports {
+			byPort[p.Port] += p.Connections
+		}
 	}
-	return fmt.Sprintf("waiting for %s, %s left", lingering(sum.Connections), timeLeft(sum.Left))
+	var ports []string
+	for _, port := range slices.Sorted(maps.Keys(byPort)) {
+		if port != 0 {
+			ports = append(ports, fmt.Sprintf("%d on port %d", byPort[port], port))
+		}
+	}
+	if n := byPort[0]; n > 0 && len(ports) > 0 {
+		ports = append(ports, fmt.Sprintf("%d on other ports", n))
+	}
+	total, perPort := lingering(sum.Connections), phrase.IfSet(" (%s)", strings.Join(ports, ", "))
+	return fmt.Sprintf("waiting for %s, %s left%s", total, timeLeft(sum.Left), perPort), total + perPort
 }
 
 // Relays returns a line for each block whose connections finish on another node.

@@ -286,7 +286,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 	},
 	key{
 		name:   "linger",
-		kind:   span{high: 24 * time.Hour},
+		kind:   span{high: config.MaxLinger},
 		sample: `"30s"`,
 		traits: omitEmpty | addedLater,
 		ptr:    ptrOf(func(v *config.VRRP) *time.Duration { return &v.Linger }),

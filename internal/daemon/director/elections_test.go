@@ -246,7 +246,7 @@ func TestPlannedStepsRefuseASuccessorWhoseScriptFails(t *testing.T) {
 
 		two.repair()
 		s.watch(func() { one.serverDead.Store(true) })
-		result, err = backend.Failback(s.Context())
+		result, err = backend.Failback(s.Context(), api.FailbackRequest{})
 		wantRefusal("failback", result.Handovers, err)
 	})
 }

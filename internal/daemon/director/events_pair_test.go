@@ -48,7 +48,7 @@ func TestEitherNodeExplainsEveryMove(t *testing.T) {
 		_, err := one.director.backend.Failover(alice, api.FailoverRequest{})
 		testenv.Must(t, err)
 		settle(10 * time.Second)
-		_, err = two.director.backend.Failback(alice)
+		_, err = two.director.backend.Failback(alice, api.FailbackRequest{})
 		testenv.Must(t, err)
 		settle(10 * time.Second)
 		want := []string{"lvs1>lvs2 planned [failover] [alice]", "lvs2>lvs1 planned [failback] [alice]"}

@@ -25,7 +25,7 @@ func TestFailbackUndoesAFailover(t *testing.T) {
 				defer master.end()
 				defer backup.end()
 				master.sendVerdict(configtest.Web1, "up")
-				result, err := master.director.backend.Failback(t.Context())
+				result, err := master.director.backend.Failback(t.Context(), api.FailbackRequest{})
 				if err != nil || result.Refused == "" {
 					t.Errorf("with each router on its preferred node: %+v, %v", result, err)
 				}
@@ -42,7 +42,7 @@ func TestFailbackUndoesAFailover(t *testing.T) {
 					asked = backup
 				}
 				alice := asUser(t.Context(), "alice")
-				result, err = asked.director.backend.Failback(alice)
+				result, err = asked.director.backend.Failback(alice, api.FailbackRequest{})
 				testenv.Must(t, err)
 				h := only(t, "handovers", result.Handovers)
 				wantTaken := asked == master
@@ -92,7 +92,7 @@ func TestFailbackReportsWhyPreferredNodeCannotServe(t *testing.T) {
 					"lvs2": "lvs1 cannot take over: " + c.why,
 				}
 				for asked, want := range refusals {
-					result, err := p.nodes[asked].director.backend.Failback(t.Context())
+					result, err := p.nodes[asked].director.backend.Failback(t.Context(), api.FailbackRequest{})
 					oneRefusal := err == nil && !result.Done && len(result.Handovers) == 1
 					if !oneRefusal || !strings.HasPrefix(result.Handovers[0].Problem, want) {
 						t.Errorf("on %s: %+v, %v; want %q", asked, result, err, want)
@@ -118,7 +118,7 @@ func TestFailbackHeedsTrackersWithAWeight(t *testing.T) {
 			two: "lvs1 cannot take over: interface eth1 is down there",
 		}
 		for n, want := range tests {
-			result, err := n.director.backend.Failback(t.Context())
+			result, err := n.director.backend.Failback(t.Context(), api.FailbackRequest{})
 			testenv.Must(t, err)
 			wantFailedHandover(t, result, want)
 		}
@@ -127,7 +127,7 @@ func TestFailbackHeedsTrackersWithAWeight(t *testing.T) {
 		settle(election)
 		one.director.watchKernel(netif.Event{Kind: netif.LinkUp, Link: link("eth1")})
 		settle(election)
-		result, err := two.director.backend.Failback(t.Context())
+		result, err := two.director.backend.Failback(t.Context(), api.FailbackRequest{})
 		testenv.Must(t, err)
 		wantFailedHandover(t, result, "lvs1 has priority 90 now, and this node 100")
 		if !two.holdsVIP() {
@@ -182,7 +182,7 @@ func TestFailbackOnTheMasterWorksJustAfterTheMaintenanceOfTheOtherNode(t *testin
 				t.Fatalf("the maintenance is %+v, %v", result, err)
 			}
 		}
-		result, err := two.director.backend.Failback(t.Context())
+		result, err := two.director.backend.Failback(t.Context(), api.FailbackRequest{})
 		testenv.Must(t, err)
 		if !result.Done || !one.holdsVIP() {
 			t.Errorf("the failback is %+v", result)

@@ -174,7 +174,9 @@ func (p switchedPair) failover() {
 	p.wantDone(p.nodes["lvs1"].director.backend.Failover(p.Context(), api.FailoverRequest{}))
 }
 
-func (p switchedPair) failback() { p.wantDone(p.nodes["lvs1"].director.backend.Failback(p.Context())) }
+func (p switchedPair) failback() {
+	p.wantDone(p.nodes["lvs1"].director.backend.Failback(p.Context(), api.FailbackRequest{}))
+}
 
 func (p switchedPair) wantDone(result api.FailoverResult, err error) {
 	testenv.Must(p.T, err)

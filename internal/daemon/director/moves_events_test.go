@@ -113,7 +113,7 @@ func (m *machine) failover() {
 }
 
 func (m *machine) failback() {
-	result, err := m.node.director.backend.Failback(m.site.Context())
+	result, err := m.node.director.backend.Failback(m.site.Context(), api.FailbackRequest{})
 	m.node.log.Info("failback", "result", result, "error", err)
 	m.site.record(result.Done, err)
 }

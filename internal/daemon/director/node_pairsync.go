@@ -81,3 +81,19 @@ func (n sharedNumbers) Export(ctx context.Context, to *api.Exchange, _ api.Excha
 func (n sharedNumbers) Merge(ctx context.Context, theirs api.Exchange, _ bool) error {
 	return n.d.do(ctx, func() { n.d.speaker.numbers.file.Restore(theirs.Numbers) })
 }
+
+// sharedLingers implements pairsync.Shared, so that a node can show the progress of another node's linger.
+type sharedLingers struct{ d *Director }
+
+func (n sharedLingers) Export(ctx context.Context, to *api.Exchange, _ api.Exchange) error {
+	return n.d.do(ctx, func() { to.Lingers = n.d.lingers.Addresses.Lingers(time.Now()) })
+}
+
+func (n sharedLingers) Merge(ctx context.Context, theirs api.Exchange, _ bool) error {
+	return n.d.do(ctx, func() {
+		if n.d.lingers.elsewhere == nil {
+			n.d.lingers.elsewhere = make(map[string]reportedLingers)
+		}
+		n.d.lingers.elsewhere[theirs.Node] = reportedLingers{at: time.Now(), list: theirs.Lingers}
+	})
+}

@@ -82,7 +82,7 @@ func TestFailbackOnThePreferredNodeDoesNotWaitForPreemption(t *testing.T) {
 			if one.holdsVIP() {
 				t.Fatalf("%s: lvs1 has preempted", name)
 			}
-			result, err := one.director.backend.Failback(t.Context())
+			result, err := one.director.backend.Failback(t.Context(), api.FailbackRequest{})
 			testenv.Must(t, err)
 			settle(2 * election)
 			for _, n := range []*testNode{one, two} {
@@ -115,7 +115,7 @@ func TestFailbackOnThePreferredNodeWaitsForASlowElection(t *testing.T) {
 			t.Fatalf("failover: %+v, %v", result, err)
 		}
 		settle(time.Second)
-		if result, err := one.Failback(t.Context()); err != nil || !result.Done {
+		if result, err := one.Failback(t.Context(), api.FailbackRequest{}); err != nil || !result.Done {
 			t.Errorf("%+v, %v", result, err)
 		}
 	})

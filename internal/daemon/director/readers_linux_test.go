@@ -66,7 +66,7 @@ func TestGroupReadsTheStatus(t *testing.T) {
 			if status, err := reader.Status(t.Context()); err != nil || status.Node != "lvs1" {
 				t.Errorf("group %q: reading the status of %q: %v", group, status.Node, err)
 			}
-			_, err = reader.Failback(t.Context())
+			_, err = reader.Failback(t.Context(), api.FailbackRequest{})
 			if !errors.Is(err, fs.ErrPermission) {
 				t.Errorf("group %q: an order: %v, want it refused", group, err)
 			}

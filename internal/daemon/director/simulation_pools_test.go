@@ -99,7 +99,7 @@ func (s *simulation) failover(n *simulatedNode) {
 func (s *simulation) failback(n *simulatedNode) {
 	checkServed := s.keepServed()
 	defer checkServed()
-	result, err := n.director.backend.Failback(s.operator())
+	result, err := n.director.backend.Failback(s.operator(), api.FailbackRequest{})
 	s.logStep(n, "failback (%+v, %v)", result, err)
 	s.pass(time.Second)
 }
@@ -141,7 +141,7 @@ func TestNoPlannedStepHandsOverToANodeWithoutRealServers(t *testing.T) {
 		}
 		s.setReach(two, reachesAll)
 		for _, n := range s.both {
-			moved, err = n.director.backend.Failback(s.operator())
+			moved, err = n.director.backend.Failback(s.operator(), api.FailbackRequest{})
 			s.wantRefusal("failback on "+n.name, one, moved.Handovers, err)
 		}
 		moved, err = two.director.backend.Failover(s.operator(), api.FailoverRequest{Force: true})

@@ -45,14 +45,14 @@ func TestUnitThatDiesAfterEachStartLeadsToAHandover(t *testing.T) {
 			t.Errorf("verdict %q, want %q", got, want)
 		}
 
-		result, err := one.director.backend.Failback(t.Context())
+		result, err := one.director.backend.Failback(t.Context(), api.FailbackRequest{})
 		testenv.Must(t, err)
 		const tooEarly = "this node cannot take over: the last start failed"
 		if result.Done || !strings.HasPrefix(result.Handovers[0].Problem, tooEarly) {
 			t.Errorf("failback just after the failure: %+v", result)
 		}
 		one.reconfigure(api.ReconfigureRequest{})
-		result, err = one.director.backend.Failback(t.Context())
+		result, err = one.director.backend.Failback(t.Context(), api.FailbackRequest{})
 		failedAgain := "this node is master, but the last start failed (" + failure + ")"
 		if err != nil || result.Done || result.Handovers[0].Problem != failedAgain {
 			t.Errorf("failback before the repair: %+v, %v", result, err)

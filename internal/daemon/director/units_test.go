@@ -186,7 +186,7 @@ func TestUnitsRunWhereTheAddressIs(t *testing.T) {
 		if !onBackup || onMaster {
 			t.Errorf("refusals are dropped on the backup: %v, on the master: %v", onBackup, onMaster)
 		}
-		if _, err := p.nodes["lvs1"].director.backend.Failback(t.Context()); err != nil {
+		if _, err := p.nodes["lvs1"].director.backend.Failback(t.Context(), api.FailbackRequest{}); err != nil {
 			t.Error(err)
 		}
 		settle(10 * time.Second)

@@ -45,7 +45,9 @@ func TestOneNodeAnswersAsMaster(t *testing.T) {
 			{"failover", "lvs2", func(ctx context.Context) (api.FailoverResult, error) {
 				return p.nodes["lvs1"].director.backend.Failover(ctx, api.FailoverRequest{})
 			}},
-			{"failback", "lvs1", p.nodes["lvs1"].director.backend.Failback},
+			{"failback", "lvs1", func(ctx context.Context) (api.FailoverResult, error) {
+				return p.nodes["lvs1"].director.backend.Failback(ctx, api.FailbackRequest{})
+			}},
 		}
 		for _, move := range moves {
 			ended := make(chan bool, 1)

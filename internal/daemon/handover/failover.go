@@ -21,6 +21,9 @@ import (
 // VIPs in the meantime, and stays master of any router that finds no successor. It doesn't try at all if every other
 // node reports that it can't take over or, unless the request is forced, that it would serve clients worse.
 func (p *Procedures) Failover(ctx context.Context, request api.FailoverRequest) (api.FailoverResult, error) {
+	if err := validateLinger(request.Linger); err != nil {
+		return api.FailoverResult{}, err
+	}
 	success := journal.Event{
 		Subject: "failover",
 		To:      "handed over",
@@ -39,7 +42,9 @@ func (p *Procedures) Failover(ctx context.Context, request api.FailoverRequest) 
 		if force {
 			p.WarnOfLosses(*s, ready)
 		}
-		return plan{give: ready, problems: problems, refused: refused, shutdown: request.Shutdown}, nil
+		return plan{
+			give: ready, problems: problems, refused: refused, shutdown: request.Shutdown, linger: request.Linger,
+		}, nil
 	})
 }
 
@@ -48,10 +53,11 @@ const byShutdown = "a reboot or shutdown of the host"
 
 // plan lists the virtual routers that a failover or failback command is going to move, and those that it can't.
 type plan struct {
-	give, take []config.VRRP  // the routers to hand over, and the routers to take from their master
-	problems   []api.Handover // one for each router that can't move right now
-	refused    string         // if set, why the whole command is refused
-	shutdown   bool           // the host is shutting down, so this node must not take anything back
+	give, take []config.VRRP     // the routers to hand over, and the routers to take from their master
+	problems   []api.Handover    // one for each router that can't move right now
+	refused    string            // if set, why the whole command is refused
+	shutdown   bool              // the host is shutting down, so this node must not take anything back
+	linger     *api.Milliseconds // replaces the configured linger, unless it's nil
 }
 
 // carryOut runs a failover or failback command. It waits for other operations to finish, calls choose to decide what to
@@ -82,6 +88,11 @@ func (p *Procedures) carryOut(
 		result.Refused = plan.refused
 		return result, nil
 	}
+	endOrder, err := p.orderLinger(ctx, &s, slices.Concat(plan.give, plan.take), s.masterOf, plan.linger)
+	if err != nil {
+		return result, err
+	}
+	defer endOrder()
 	event.By = cmp.Or(event.By, result.By.String())
 	defer p.announce(command{journal.Request{Command: event.Subject, By: event.By}, len(plan.take) > 0})()
 	var given, taken []api.Handover
@@ -90,6 +101,9 @@ func (p *Procedures) carryOut(
 	}
 	if len(plan.take) > 0 && err == nil {
 		taken, err = p.preempt(ctx, plan.take, s.Resources)
+		if plan.linger != nil {
+			p.awaitYielded(ctx, plan.take)
+		}
 	}
 	result.Handovers = append(result.Handovers, slices.Concat(plan.problems, given, taken)...)
 	result.Done = err == nil && allDone(result.Handovers)

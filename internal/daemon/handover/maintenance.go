@@ -51,8 +51,11 @@ func Validate(request api.MaintenanceRequest) (api.MaintenanceRequest, error) {
 		return request, fmt.Errorf("%w: only a maintenance that is switched on can have a duration, "+
 			"which must be positive", api.ErrInvalid)
 	}
+	if !request.On && request.Linger != nil {
+		return request, api.Invalid("only a maintenance that is switched on can have a linger")
+	}
 	request.Reason = safetext.Line(request.Reason, api.MaxReason)
-	return request, nil
+	return request, validateLinger(request.Linger)
 }
 
 // Maintenance turns this node's maintenance mode on or off. Unless the request is forced, it refuses if clients would
@@ -186,6 +189,11 @@ func (p *Procedures) maintenanceOn(
 		return refuse(result, unserved), nil
 	}
 
+	endOrder, err := p.OrderLinger(ctx, s.Config.Node, request.Linger)
+	if err != nil {
+		return result, fmt.Errorf("not in maintenance: %w", err)
+	}
+	defer endOrder()
 	file, err := statefile.Stage(p.state.Path(MaintenanceFile), next)
 	if err != nil {
 		return result, fmt.Errorf("nothing was changed: %w", err)

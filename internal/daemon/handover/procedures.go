@@ -72,6 +72,9 @@ type Node interface {
 	// ForcePreemption makes the named virtual routers preempt immediately, regardless of preempt and preempt_delay,
 	// until undo is called.
 	ForcePreemption(ctx context.Context, routers []string) (undo func(), err error)
+	// OrderLinger publishes orders that replace the configured linger, until withdraw is called. It fails if they ask
+	// for a linger and this host's kernel can't do that.
+	OrderLinger(ctx context.Context, orders linger.Orders) (withdraw func(), err error)
 	// Exclude puts this node into maintenance mode, which keeps it out of all elections. If m is nil, it ends
 	// maintenance mode.
 	Exclude(ctx context.Context, m *api.Maintenance) error

@@ -85,9 +85,7 @@ func (p *Syncer) RequestMaintenance(
 		return result, err
 	}
 
-	var stamp int64
-	by := p.operatorName(ctx)
-	err = p.node.Visit(ctx, func(v nodeview.View, store *override.Store) error {
+	err = p.node.Visit(ctx, func(v nodeview.View, _ *override.Store) error {
 		switch {
 		case v.Stopping:
 			return nodeview.ErrStopping
@@ -99,6 +97,22 @@ func (p *Syncer) RequestMaintenance(
 		case !slices.Contains(v.Nodes, request.Node):
 			return api.Invalid("no priority names a node %q", request.Node)
 		}
+		return nil
+	})
+	if err != nil {
+		return result, err
+	}
+	if request.Linger != nil {
+		done, err := p.OrderLinger(ctx, request.Node, request.Linger)
+		if err != nil {
+			return result, err
+		}
+		defer done()
+	}
+
+	var stamp int64
+	by := p.operatorName(ctx)
+	err = p.node.Visit(ctx, func(v nodeview.View, store *override.Store) error {
 		o := api.Override{By: by, At: v.Now, Reason: request.Reason}
 		if request.For > 0 {
 			o.Until = o.At.Add(request.For.Duration())
@@ -129,6 +143,9 @@ func (p *Syncer) RequestMaintenance(
 			Detail:  there.Problem,
 		})
 		result.Later = there.Problem
+		if request.Linger != nil {
+			result.Later += " (--linger won't apply then)"
+		}
 		return result, nil
 	}
 

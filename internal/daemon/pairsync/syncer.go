@@ -70,6 +70,8 @@ type Options struct {
 	Reloader *reload.Reloader
 	// Maintenance turns this node's maintenance mode on or off.
 	Maintenance func(context.Context, api.MaintenanceRequest) (api.MaintenanceResult, error)
+	// OrderLinger sets the linger for another node's maintenance; see handover.Procedures.OrderLinger.
+	OrderLinger func(ctx context.Context, node string, duration *api.Milliseconds) (done func(), err error)
 	// Events returns this node's events.
 	Events func(context.Context) ([]journal.Event, error)
 	// LastMove returns the ID of this node's newest event that's timeline.AboutMoves.

@@ -188,7 +188,7 @@ func (p *pair) failback() {
 		p.must(os.WriteFile(p.yieldFile(0), []byte("0\n"), 0o644))
 		return
 	}
-	_, err := p.api(0).Failback(p.ctx)
+	_, err := p.api(0).Failback(p.ctx, api.FailbackRequest{})
 	p.must(err)
 }
 
