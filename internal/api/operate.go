@@ -16,7 +16,7 @@ var ErrInvalid = errors.New("invalid request")
 // FailoverRequest asks for a handover.
 type FailoverRequest struct {
 	// Routers are the names of the virtual routers. If the list is empty, this node hands over every virtual router for
-	// which it is master.
+	// which it is master. With a pair key, a node that isn't master of any of them forwards the request to the master.
 	Routers []string `json:"routers,omitempty"`
 	// Shutdown is set if the host is shutting down or rebooting. The journal records that instead of the caller.
 	Shutdown bool `json:"shutdown,omitempty"`
@@ -39,6 +39,8 @@ type FailoverResult struct {
 	Done      bool       `json:"done"`
 	By        Caller     `json:"by"`        // who requested it
 	Handovers []Handover `json:"handovers"` // one for each virtual router
+	// Node is the master to which this node has forwarded the request, if any. The result is then that node's.
+	Node string `json:"node,omitempty"`
 	// Lingers lists the blocks whose open connections finish on this node.
 	Lingers []LingerStatus `json:"lingers,omitempty"`
 	// Relays lists, after a failback, the blocks whose open connections finish on another node.

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,12 +12,12 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
-// Lingers returns a line for each block whose connections finish on this node.
-func Lingers(all []api.LingerStatus) string {
+// Lingers returns a line for each block whose connections finish on a node. An empty name means this node.
+func Lingers(node string, all []api.LingerStatus) string {
 	var b strings.Builder
 	for _, l := range all {
-		fmt.Fprintf(&b, "%s: %s may finish on this node for another %s\n",
-			l.Router, lingering(l.Connections), timeLeft(l.Left))
+		fmt.Fprintf(&b, "%s: %s may finish on %s for another %s\n",
+			l.Router, lingering(l.Connections), cmp.Or(node, "this node"), timeLeft(l.Left))
 	}
 	return b.String()
 }
@@ -60,7 +61,7 @@ func Relays(all []api.RelayStatus) string {
 }
 
 // lingerNotes returns the lines of the status about connections that finish on the old master.
-func lingerNotes(s api.Status) string { return Lingers(s.Lingers) + Relays(s.Relays) }
+func lingerNotes(s api.Status) string { return Lingers("", s.Lingers) + Relays(s.Relays) }
 
 // connectionNotes returns what a handover has done to open connections.
 func connectionNotes(c api.HandedConnections) (notes []string) {

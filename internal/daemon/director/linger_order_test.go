@@ -10,6 +10,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
+	"github.com/haldir-lb/haldir/internal/daemon/pairsync"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -128,6 +129,12 @@ func TestMaintenanceShowsAndChangesARunningLinger(t *testing.T) {
 		p.connect("lvs1")
 		request := api.MaintenanceRequest{On: true, Node: "lvs1", Linger: lingerOf(time.Hour)}
 		p.nodes["lvs2"].maintain(request)
+		settle(pairsync.ExchangeInterval + time.Second)
+		l := p.status("lvs2").Relays[0].Linger
+		want := []api.LingerPort{{Port: 80, Connections: 1}}
+		if l == nil || !slices.Equal(l.Ports, want) || l.Left < *lingerOf(time.Minute) {
+			t.Errorf("lvs2 shows the linger %+v, want a connection on port 80 and most of an hour", l)
+		}
 		for _, n := range p.nodes {
 			n.killDirector()
 			n.startDirector()
@@ -135,11 +142,6 @@ func TestMaintenanceShowsAndChangesARunningLinger(t *testing.T) {
 		}
 		settle(7 * time.Second)
 		p.wantConnection("after both directors were replaced", "lvs1", true)
-		l := p.status("lvs2").Relays[0].Linger
-		want := []api.LingerPort{{Port: 80, Connections: 1}}
-		if l == nil || !slices.Equal(l.Ports, want) || l.Left < *lingerOf(time.Minute) {
-			t.Errorf("lvs2 shows the linger %+v, want a connection on port 80 and most of an hour", l)
-		}
 		request.Linger = lingerOf(0)
 		p.nodes["lvs2"].maintain(request)
 		settle(time.Second)
@@ -165,4 +167,27 @@ func TestLingerThatCannotWorkMovesNothing(t *testing.T) {
 			p.wantMaster("after the refusal", "lvs1")
 		})
 	}
+}
+
+func TestFailoverOnTheBackupIsForwardedToTheMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startKeyedProxies(t, 0)
+		defer p.end()
+		backup := p.nodes["lvs2"].director.backend
+		alice := asUser(t.Context(), "alice")
+		p.connect("lvs1")
+		result, err := backup.Failover(alice, api.FailoverRequest{Linger: lingerOf(time.Hour)})
+		p.wantDone(result, err)
+		p.wantMaster("after the failover", "lvs2")
+		p.wantConnection("after the failover", "lvs1", true)
+		if result.Node != "lvs1" || result.By.User != "alice on lvs2" || len(result.Lingers) != 1 {
+			t.Errorf("got %+v, want the result and linger of lvs1, by alice on lvs2", result)
+		}
+
+		result, err = p.nodes["lvs1"].director.backend.Failover(alice, api.FailoverRequest{Shutdown: true})
+		if err != nil || result.Refused == "" {
+			t.Errorf("the shutdown of a backup: %+v, %v; want a refusal", result, err)
+		}
+		p.wantMaster("after the backup has prepared for its shutdown", "lvs2")
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/apply"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 )
@@ -107,6 +108,13 @@ func (h *mortalHost) SetSysctls(desired []netif.Sysctl) error {
 		return applytest.ErrTest
 	}
 	return h.Host.SetSysctls(desired)
+}
+
+func (h *mortalHost) ResetSockets(sockets []tcpconn.Socket) error {
+	if !h.alive() {
+		return applytest.ErrTest
+	}
+	return h.Host.ResetSockets(sockets)
 }
 
 func (h *mortalHost) Announce(targets map[arp.Target]arp.Schedule, again bool) {

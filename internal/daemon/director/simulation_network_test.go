@@ -130,6 +130,10 @@ func (c simulatedClient) Keep(ctx context.Context) (api.ConfirmResult, error) {
 	return call(ctx, c, "keep", noRequest, keep)
 }
 
+func (c simulatedClient) Failover(ctx context.Context, r api.FailoverRequest) (api.FailoverResult, error) {
+	return call(ctx, c, "failover", r, api.Partner.Failover)
+}
+
 func (c simulatedClient) Members(ctx context.Context, r api.MembersRequest) (api.Members, error) {
 	return call(ctx, c, "members", r, api.Partner.Members)
 }

@@ -151,34 +151,18 @@ var onlyAnycast = "this node has only anycast addresses, which have no master" +
 // if there are any. If there's nothing to hand over, or a router is configured on this node only, refused says so
 // instead. An unknown name is an error.
 func (s *Snapshot) mastersToHandOver(names []string) (masters []config.VRRP, refused string, err error) {
-	wanted := make(map[string]bool)
-	for _, name := range names {
-		known := s.Router(name) != nil || s.ByBlock[name] != nil
-		switch {
-		case known:
-		case slices.Contains(s.Nodes, name):
-			return nil, "", fmt.Errorf("%w: %s is a node, not a virtual router: "+
-				"run haldir failover on the master, without a name", api.ErrInvalid, name)
-		default:
-			return nil, "", fmt.Errorf("%w: unknown virtual router %q (known: %s)",
-				api.ErrInvalid, name, strings.Join(namesOf(s.Routers), ", "))
-		}
-		wanted[config.Block(name)] = true // the two families of a dual-stack router move together
+	routers, err := s.named(names)
+	if err != nil {
+		return nil, "", err
 	}
-	allWanted := len(names) == 0
-	named := func(v config.VRRP) bool {
-		return allWanted || wanted[config.Block(v.Name)]
-	}
-	masters = slicesx.Filter(s.Routers, func(v config.VRRP) bool {
-		return s.IsMaster(v) && named(v)
-	})
+	masters = slicesx.Filter(routers, s.IsMaster)
 	onOneNode := func(v config.VRRP) bool {
 		return v.Priorities.All == 0 && len(v.Priorities.ByNode) < 2
 	}
 	single := namesOf(slicesx.Filter(masters, onOneNode))
 	switch {
 	case len(masters) == 0 && len(names) > 0:
-		where := s.whereToHandOver(slicesx.Filter(s.Routers, named))
+		where := s.whereToHandOver(routers)
 		return nil, "this node is not master of " + strings.Join(names, ", ") + where, nil
 	case len(s.Routers) == 0:
 		return nil, onlyAnycast, nil
@@ -189,4 +173,25 @@ func (s *Snapshot) mastersToHandOver(names []string) (masters []config.VRRP, ref
 			strings.Join(single, ", ")), nil
 	}
 	return masters, "", nil
+}
+
+// named returns the virtual routers with the given router or block names, or all of them if there are no names. An
+// unknown name is an error.
+func (s *Snapshot) named(names []string) ([]config.VRRP, error) {
+	wanted := make(map[string]bool)
+	for _, name := range names {
+		known := s.Router(name) != nil || s.ByBlock[name] != nil
+		switch {
+		case known:
+		case slices.Contains(s.Nodes, name):
+			return nil, fmt.Errorf("%w: %s is a node, not a virtual router: "+
+				"run haldir failover on the master, without a name", api.ErrInvalid, name)
+		default:
+			return nil, fmt.Errorf("%w: unknown virtual router %q (known: %s)",
+				api.ErrInvalid, name, strings.Join(namesOf(s.Routers), ", "))
+		}
+		wanted[config.Block(name)] = true // the two families of a dual-stack router move together
+	}
+	isWanted := func(v config.VRRP) bool { return len(names) == 0 || wanted[config.Block(v.Name)] }
+	return slicesx.Filter(s.Routers, isWanted), nil
 }

@@ -70,6 +70,8 @@ type Options struct {
 	Reloader *reload.Reloader
 	// Maintenance turns this node's maintenance mode on or off.
 	Maintenance func(context.Context, api.MaintenanceRequest) (api.MaintenanceResult, error)
+	// HandOver hands over virtual routers that this node is master of.
+	HandOver func(context.Context, api.FailoverRequest) (api.FailoverResult, error)
 	// OrderLinger sets the linger for another node's maintenance; see handover.Procedures.OrderLinger.
 	OrderLinger func(ctx context.Context, node string, duration *api.Milliseconds) (done func(), err error)
 	// Events returns this node's events.
