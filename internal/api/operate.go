@@ -78,6 +78,8 @@ type HandedConnections struct {
 	Uncounted string `json:"uncounted,omitempty"` // why that number is unknown
 	KeptBy    string `json:"kept_by,omitempty"`   // the setting that would keep them, if there is one
 	NoLinger  string `json:"no_linger,omitempty"` // why the linger that was asked for has not begun
+	// Shortened is why the linger is shorter than configured.
+	Shortened string `json:"shortened,omitempty"`
 	// Uncopied is why the connection sync had not sent the whole table when the handover began.
 	Uncopied string `json:"uncopied,omitempty"`
 }

@@ -23,6 +23,8 @@ type Override struct {
 	// still had then.
 	Ended time.Time `json:"ended,omitzero"`
 	Left  uint32    `json:"left,omitempty"`
+	// Uncounted is set instead of Left if the master couldn't count the connections, as during a linger.
+	Uncounted bool `json:"uncounted,omitempty"`
 }
 
 // String describes the effect of the override.

@@ -80,9 +80,9 @@ func (c *overrideCommand) drain(ctx context.Context) error {
 	return cmp.Or(c.printServers(servers, render.Drained), failUnless(success))
 }
 
-// cutAtDeadline reports whether a drain has cut connections itself. If it ends earlier, a failed check has cut them.
+// cutAtDeadline reports whether a drain may have cut connections itself. If it ends earlier, a failed check cut them.
 func cutAtDeadline(d *api.Override) bool {
-	return d.Left > 0 && timedOut(d)
+	return (d.Left > 0 || d.Uncounted) && timedOut(d)
 }
 
 func timedOut(d *api.Override) bool { return !d.Until.IsZero() && !d.Ended.Before(d.Until) }

@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/supervisor"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -28,6 +31,8 @@ func TestLingerInOrdinarySetups(t *testing.T) {
 		"stateful firewall, stop, return": (*lingerPair).stopsBehindFirewall,
 		"upgrade and killed processes":    (*lingerPair).losesProcesses,
 		"maintenance":                     (*lingerPair).entersMaintenance,
+		"only on the command line":        (*lingerPair).lingersOnOrder,
+		"killed while it stops":           (*lingerPair).isKilledWhileItStops,
 		"time is over":                    (*lingerPair).runsOutOfTime,
 		"successor without linger":        (*lingerPair).hasUnableSuccessor,
 		"with only a port check":          (*lingerPair).onlyTracksAPort,
@@ -255,6 +260,45 @@ func (p *lingerPair) entersMaintenance() {
 	}
 	old.finish()
 	<-returned
+}
+
+func (p *lingerPair) lingersOnOrder() {
+	p.one.startTalker(anyAddress)
+	p.two.startTalker(anyAddress)
+	p.start("", "")
+	old := p.clientsOf("one")
+	p.one.command("failover --linger 1h", 0, "edge: 4 connections may finish on this node")
+	old.survive("the failover")
+	recent := p.open(talkPort, "two")
+	p.one.command("failback --linger 1h", 0, "relays older connections to two")
+	old.finish()
+	testenv.Must(p.T, askAll(recent))
+	p.two.command("maintenance on --linger 0s", 0)
+	p.wantReset(recent)
+	p.one.awaitNoTraces()
+	p.two.awaitNoTraces()
+}
+
+// isKilledWhileItStops does what docker stop does when its grace period is over. Nothing cleans up after that.
+func (p *lingerPair) isKilledWhileItStops() {
+	p.one.startTalker(anyAddress)
+	p.two.startTalker(anyAddress)
+	p.start(longLinger, longLinger)
+	old := p.clientsOf("one")
+	p.one.command("failover", 0)
+	p.one.haldir.Signal(syscall.SIGTERM)
+	p.Patience += netif.LeaseTime
+	renewed := time.Now().Add(netif.LeaseTime + time.Second)
+	p.one.await("the end of the first lease", func() (string, bool) { return "", time.Now().After(renewed) })
+	old.survive("the first lease")
+	testenv.Must(p.T, old.stop())
+	p.one.haldir.Kill()
+	for _, vip := range vips {
+		p.one.await("the expiry of the local route", func() (string, bool) {
+			route, _ := p.one.Try("ip route get " + vip.String())
+			return route, !strings.Contains(route, "local")
+		})
+	}
 }
 
 // endsBothSides hands over, and checks that the clients and the server learn that their connections have ended.

@@ -109,7 +109,8 @@ func (h *host) nft(script string) string {
 func (h *host) awaitNoTraces() {
 	h.Helper()
 	h.await("the removal of the rules and routes", func() (string, bool) {
-		found := h.nft("list tables") + h.ip("route show table all proto 72")
+		leases := h.ip("route show table local src 127.104.97.108")
+		found := h.nft("list tables") + h.ip("route show table all proto 72") + leases
 		hasRules := strings.Contains(found, "haldir-")
 		hasRoutes := strings.Contains(found, "local")
 		return found, !hasRules && !hasRoutes

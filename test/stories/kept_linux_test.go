@@ -478,3 +478,30 @@ func TestDrainWaitsForTheConnectionsThatLinger(t *testing.T) {
 		t.Errorf("the drain has ended during the linger: %+v", status.Relays)
 	}
 }
+
+// The config has no linger. After the first minute, the relay renews its record, and a drain stops waiting for it.
+func TestLongLingerThroughIPVS(t *testing.T) {
+	testenv.Long(t)
+	testenv.IPVS(t)
+	k := newKeeping(t, keepingSetup{forward: lab.ForwardNAT, linger: "0s"})
+	k.startBackup()
+	talks := k.open()
+	out, err := runCommand(timeoutContext(t, patience), k.d1, "failover", "--linger", "1h")
+	if err != nil || !strings.Contains(out, "4 connections may finish on this node") {
+		t.Fatalf("the failover: %s, %v", out, err)
+	}
+	k.awaitMaster(k.d2)
+	k.push("after the failover", talks)
+	recent := k.open()
+
+	server := k.realAddress(talks[0].server.(namedConn).server, k.Spec.VIP()).String()
+	ctx := timeoutContext(t, patience+time.Minute)
+	out, err = runCommand(ctx, k.d2, "drain", "kept", server, "--here", "--timeout", "1s")
+	if err == nil || !strings.Contains(out+err.Error(), "unknown how many connections were cut") {
+		t.Errorf("the drain of a server with a lingering connection: %s, %v", out, err)
+	}
+	k.push("after more than a minute", talks)
+	k.push("on the successor", recent[2:]) // the drain was for IPv4
+	closeTalks(talks)
+	k.awaitFinished(k.d1)
+}

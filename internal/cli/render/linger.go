@@ -68,6 +68,9 @@ func connectionNotes(c api.HandedConnections) (notes []string) {
 	if c.NoLinger != "" {
 		notes = append(notes, "no linger: "+c.NoLinger)
 	}
+	if c.Shortened != "" {
+		notes = append(notes, "the linger is cut short, because "+c.Shortened)
+	}
 	remedy := phrase.IfSet("; %s would keep them", c.KeptBy)
 	switch {
 	case c.Uncounted != "":

@@ -93,6 +93,8 @@ func Drained(server api.Server) string {
 	how := "gets no new clients; this node does not hold the VIP, so there are none to wait for"
 	took := phrase.Duration(d.Ended.Sub(d.At), phrase.TwoUnits)
 	switch {
+	case d.Uncounted:
+		how = fmt.Sprintf("removed after %s; unknown how many connections were cut", took)
 	case d.Left > 0:
 		how = fmt.Sprintf("removed after %s; %s cut", took, phrase.Count(int(d.Left), "connection"))
 	case !d.Ended.IsZero():
@@ -168,7 +170,9 @@ func renderOverride(o api.Override, now time.Time) string {
 	if draining {
 		text += phrase.IfSet(", at most %s longer", elapsed(now, o.Until))
 	}
-	if o.Left > 0 {
+	if o.Uncounted {
+		text += ", unknown how many connections were cut"
+	} else if o.Left > 0 {
 		text += fmt.Sprintf(", %s cut", phrase.Count(int(o.Left), "connection"))
 	}
 	return text + phrase.InParentheses(o.Reason)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 
+	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/linux/relay"
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
 )
@@ -15,7 +16,7 @@ type LingerHost interface {
 	// whether anything changed.
 	SetRelays(context.Context, []relay.Relay) (changed bool, err error)
 	// SetHidden replaces the nftables rules that keep an old master from answering ARP for VIPs that it still accepts
-	// packets for, and reports whether anything changed.
+	// packets for, and reports whether anything changed. It also adds, renews and ends the leases in relay.Hidden.Lease.
 	SetHidden(context.Context, []relay.Hidden) (changed bool, err error)
 	// TryLinger returns an error if the kernel lacks something that a linger needs. It may load kernel modules, but
 	// changes nothing else.
@@ -45,7 +46,23 @@ func (*Kernel) SetRelays(ctx context.Context, relays []relay.Relay) (bool, error
 }
 
 func (*Kernel) SetHidden(ctx context.Context, hidden []relay.Hidden) (bool, error) {
-	return relay.Hide(ctx, hidden)
+	var leased []netip.Addr
+	for _, h := range hidden {
+		if h.Lease != 0 {
+			leased = append(leased, h.Address)
+		}
+	}
+	// A VIP has to be hidden for as long as it's local, or the host would answer ARP requests for it.
+	if err := netif.EndLeases(ctx, leased); err != nil {
+		return false, err
+	}
+	changed, err := relay.Hide(ctx, hidden)
+	for _, a := range leased {
+		if err == nil {
+			err = netif.LeaseLocal(a)
+		}
+	}
+	return changed, err
 }
 
 func (*Kernel) TryLinger() error { return relay.Try() }

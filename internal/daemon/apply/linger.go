@@ -188,10 +188,12 @@ func (l *lingerState) lacksAny(relays []relay.Relay) bool {
 	return slices.ContainsFunc(relays, func(r relay.Relay) bool { return !l.hasRelay(r.Address) })
 }
 
-// hides reports whether the Applier has already set the rules that hide h's VIP from ARP.
+// hides reports whether the Applier has already set the rules that hide h's VIP from ARP, and its lease if it
+// needs one.
 func (l *lingerState) hides(h relay.Hidden) bool {
 	return slices.ContainsFunc(l.hidden, func(other relay.Hidden) bool {
-		return other.Address == h.Address && !other.Leaving
+		lacksLease := h.Lease != 0 && other.Lease == 0
+		return other.Address == h.Address && !other.Leaving && !lacksLease
 	})
 }
 
@@ -200,7 +202,9 @@ func (l *lingerState) hides(h relay.Hidden) bool {
 func (l *lingerState) withLocalRoutes(routing netif.Routing, addresses []relay.Hidden) netif.Routing {
 	routing.Routes = slices.Clip(routing.Routes) // append must not write to the caller's array
 	for _, h := range slicesx.Filter(addresses, l.hides) {
-		routing.Routes = append(routing.Routes, netif.LocalRoute(h.Address))
+		if h.Lease == 0 || h.Address.Is6() { // see netif.LeaseLocal
+			routing.Routes = append(routing.Routes, netif.LocalRoute(h.Address))
+		}
 	}
 	return routing
 }

@@ -248,6 +248,7 @@ func (all Overrides) EndDrains(
 			if countIsComplete {
 				o.Left = open
 			}
+			o.Uncounted = !r.OK && HoldsAny(s, real, roles)
 		}
 	}
 	return next, changed

@@ -109,7 +109,7 @@ func (p *Procedures) orderLinger(
 }
 
 func cannotLinger(why error) error {
-	return fmt.Errorf("nothing was moved, because --linger can't be used: %w", why)
+	return fmt.Errorf("nothing was changed, because --linger can't be used: %w", why)
 }
 
 // awaitYielded waits up to orderTimeout until no other node claims to be master of a virtual router that this node has

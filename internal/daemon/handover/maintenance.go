@@ -191,7 +191,7 @@ func (p *Procedures) maintenanceOn(
 
 	endOrder, err := p.OrderLinger(ctx, s.Config.Node, request.Linger)
 	if err != nil {
-		return result, fmt.Errorf("not in maintenance: %w", err)
+		return result, err
 	}
 	defer endOrder()
 	file, err := statefile.Stage(p.state.Path(MaintenanceFile), next)

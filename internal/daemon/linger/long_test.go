@@ -1,12 +1,15 @@
 package linger
 
 import (
+	"errors"
 	"net/netip"
 	"testing"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
+	"github.com/haldir-lb/haldir/internal/peermsg"
+	"github.com/haldir-lb/haldir/internal/testutil/configtest"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -31,6 +34,7 @@ func TestLongRelayRenewsItsRecordEvenAcrossARestart(t *testing.T) {
 func TestLongLingerIsShortened(t *testing.T) {
 	for name, shorten := range map[string]func(*machine){
 		"by a stop":   func(m *machine) { m.in.Stopping = true },
+		"by 0.13.0":   func(m *machine) { m.successor.oldRelease = true },
 		"by a reload": func(m *machine) { m.view.Routers[0].Linger = config.StopLinger },
 	} {
 		p := newPair(t, time.Hour, time.Hour)
@@ -101,4 +105,40 @@ func TestLingerAfterAPauseIsReportedEvenWithoutConnections(t *testing.T) {
 	if p.old.Addresses[vip].lingers() {
 		t.Error("the linger continues without connections")
 	}
+}
+
+func TestLongLingerIsRefusedWithTheLastRelease(t *testing.T) {
+	for _, old := range []bool{false, true} {
+		p := newPair(t, time.Hour, time.Minute)
+		p.successor.oldRelease = old
+		order := peermsg.LingerOrder{ID: 1, Node: "lvs1", For: time.Hour}
+		p.old.in.Orders = Orders{"edge": order}
+		p.successor.in.Tried = true
+		p.pass(2 * time.Second)
+		router := &p.old.view.Routers[0]
+		next := configtest.Pair("lvs1")
+		next.VRRP[0].Linger = 2 * time.Minute
+		configured, ordered := TooLong(p.old.view, next), CheckOrder(p.old.view, router, order)
+		if (configured != nil) != old || (ordered != nil) != old || errors.Is(ordered, ErrUnconfirmed) {
+			t.Errorf("with an old release (%v): in the config %v, with an order %v", old, configured, ordered)
+		}
+		order.For = 0
+		if err := CheckOrder(p.old.view, router, order); err != nil {
+			t.Errorf("cutting this node's connections needs no help, but: %v", err)
+		}
+	}
+}
+
+// Until the clients have heard the announcement, their packets still arrive at the node that's giving the VIP back.
+func TestRelayOnOrderContinuesIntoAFailback(t *testing.T) {
+	p := newPair(t, 0, 0)
+	p.old.in.Orders = Orders{"edge": {ID: 1, Node: "lvs1", For: time.Hour}}
+	p.pass(2 * time.Second)
+	p.handOver()
+	p.old.in.Orders = nil
+	p.pass(time.Minute)
+	p.old.want("after the order", "hide")
+	p.old.become(desired.Role{State: vrrp.Master, Reason: vrrp.ReasonPreempted})
+	p.successor.hear(p.old)
+	p.successor.want("while it still holds the VIP", "relay")
 }

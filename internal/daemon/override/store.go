@@ -225,10 +225,14 @@ func (store *Store) EndDrains(v nodeview.View, r desired.KernelReading) {
 	for i, o := range next {
 		justEnded := o != store.active[i]
 		if justEnded {
+			var left any = o.Left
+			if o.Uncounted {
+				left = "unknown"
+			}
 			store.log.Info("drained",
 				"service", o.Service,
 				"real", o.Real,
-				"connections_left", o.Left,
+				"connections_left", left,
 				"took", v.Now.Sub(o.At).Round(time.Millisecond))
 		}
 	}

@@ -57,6 +57,7 @@ func (p *Syncer) DrainElsewhere(drain desired.Override) (api.Override, []api.Par
 	}
 	drain.Ended = time.Time{}
 	drain.Left = 0
+	drain.Uncounted = false
 	for _, other := range others {
 		stored, _ := p.drains.Load(other.Node)
 		theirs, _ := stored.(desired.Overrides)
@@ -67,6 +68,7 @@ func (p *Syncer) DrainElsewhere(drain desired.Override) (api.Override, []api.Par
 				drain.Ended = o.Ended
 				drain.Until = o.Until // from the same node as Ended, so that both times use the same clock
 				drain.Left = max(drain.Left, o.Left)
+				drain.Uncounted = drain.Uncounted || o.Uncounted
 			}
 		}
 	}

@@ -68,7 +68,7 @@ type Preview struct {
 	Keys   []vrrp.HMACKey     // the keys for signing messages and, with hmac, VRRP adverts
 	Live   ipvsctl.LiveTable  // the kernel's current state of the changed services; nil if none changed
 	Inputs eligibility.Inputs // for comparing the nodes; includes only trusted nodes' messages
-	// Stopped lists the working services that this host's firewall would block after the reload.
+	// Stopped lists what wouldn't work after the reload, such as a service that this host's firewall would block.
 	Stopped config.Diagnostics
 	// Untested holds warnings about working services that the firewall might block, but that couldn't be tested.
 	Untested []string
