@@ -13,7 +13,6 @@ description: |
 homepage: ${PLACE}
 license: Apache-2.0
 suggests: [ipvsadm, curl]
-overrides: {rpm: {recommends: [tar]}} # for the steps that haldir init prints
 changelog: dist/stage/changelog.yaml
 rpm: {group: System Environment/Daemons, buildhost: localhost}
 scripts:
@@ -29,6 +28,8 @@ contents:
   - {src: etc/cloud/aws-address, dst: /usr/lib/haldir/aws-address, file_info: {mode: 0755}}
   - {src: etc/cloud/hetzner-address, dst: /usr/lib/haldir/hetzner-address, file_info: {mode: 0755}}
   - {src: etc/cloud/address.sh, dst: /usr/lib/haldir/address.sh, file_info: {mode: 0644}}
+  - {src: etc/firewall/haldir-node.xml, dst: /usr/lib/firewalld/services/haldir-node.xml, file_info: {mode: 0644}}
+  - {src: etc/firewall/haldir-node.ufw, dst: /etc/ufw/applications.d/haldir-node, type: config|noreplace, file_info: {mode: 0644}}
   - {src: etc/monitoring/alerts.yml, dst: /usr/share/haldir/monitoring/alerts.yml, file_info: {mode: 0644}}
   - {src: etc/monitoring/dashboard.json, dst: /usr/share/haldir/monitoring/dashboard.json, file_info: {mode: 0644}}
   - {src: etc/systemd/hardening.conf, dst: /usr/share/haldir/haldir.service.d/hardening.conf, file_info: {mode: 0644}}

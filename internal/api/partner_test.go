@@ -28,7 +28,7 @@ func TestStrangersDoNotBlockThePartner(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	tlsListener := tls.NewListener(listener, config)
-	go func() { ended <- ServePartner(ctx, tlsListener, echo{}, discardLogger()) }()
+	go func() { ended <- ServePartner(ctx, tlsListener, echo{}, nil, discardLogger()) }()
 	var strangers []net.Conn
 	for range 2 * maxClients {
 		conn, err := net.Dial("tcp", listener.Addr().String())

@@ -67,6 +67,7 @@ func routes(backend Backend, log *slog.Logger) http.Handler {
 	a.register("GET /"+Version+"/members", requestTimeout, withMembersRequest(backend.Members))
 	a.register("POST /"+Version+"/zero", requestTimeout, withBody(maxRequest, backend.Zero))
 	a.register("POST /"+Version+"/drill", requestTimeout, withBody(maxRequest, backend.NoteDrill))
+	a.register("POST /"+Version+"/token", requestTimeout, withBody(maxRequest, backend.Token))
 	a.register("POST /"+Version+"/upgrade", requestTimeout, withoutBody(backend.Upgrade))
 	a.register("GET /"+Version+"/server", requestTimeout, func(ctx context.Context, r *http.Request) (any, error) {
 		return backend.Server(ctx, r.FormValue("service"), r.FormValue("real"))

@@ -56,6 +56,8 @@ type Backend interface {
 	Machine(ctx context.Context, order MachineOrder) (Machine, error)
 	// Members returns the place of real servers in their pools. With a pair key, a backup asks the master.
 	Members(ctx context.Context, request MembersRequest) (Members, error)
+	// Token issues the tokens with which nodes and real servers can join the pair.
+	Token(ctx context.Context, request TokenRequest) (TokenResult, error)
 }
 
 // SocketName is the name of the API socket in the run directory.

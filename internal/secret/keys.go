@@ -92,6 +92,20 @@ func KeyIsCredential() bool {
 
 // readKeys reads the keys from systemd's credential, or else from the file in dir.
 func readKeys(dir string) ([]Key, error) {
+	_, keys, err := readKeyFile(dir)
+	return keys, err
+}
+
+// ReadKeyFile returns the text that ReadKeys and ReadAdvertKeys read, for a new node. It fails if there is none.
+func ReadKeyFile(dir string) (Text, error) {
+	text, keys, err := readKeyFile(dir)
+	if err == nil && len(keys) == 0 {
+		err = fmt.Errorf("reading %s: %w", filepath.Join(dir, PairKey), fs.ErrNotExist)
+	}
+	return text, err
+}
+
+func readKeyFile(dir string) (Text, []Key, error) {
 	for _, folder := range []string{os.Getenv(credentialsVariable), dir} {
 		if folder == "" {
 			continue
@@ -102,15 +116,15 @@ func readKeys(dir string) ([]Key, error) {
 			continue
 		}
 		if err != nil {
-			return nil, err
+			return "", nil, err
 		}
 		keys, err := parseKeys(safetext.Newlines(string(text)))
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w%s", path, err, phrase.Remedy("copy the file from the other node"))
+			return "", nil, fmt.Errorf("%s: %w%s", path, err, phrase.Remedy("copy the file from the other node"))
 		}
-		return keys, nil
+		return text, keys, nil
 	}
-	return nil, nil
+	return "", nil, nil
 }
 
 // parseKeys reads one key from each line: its ID and its octets in hexadecimal. The line begins with "vrrp" if the key

@@ -48,9 +48,9 @@ func (r row) read(tb testing.TB) recipe {
 	}
 	parsed, err := load.Texts([]config.Text{{Name: testsite.ConfigPath, Text: text}}, load.Options{Node: "client"})
 	testenv.Must(tb, err)
-	// haldir init makes a pair key. The quick start and the tutorials do without one here, to cover such pairs.
+	// haldir init makes a pair key. The tutorials do without one here, to cover such pairs.
 	runsInit := func(b testenv.Block) bool { return b.InitCommand() != "" }
-	keyed := r.name != "quick-start" && slices.ContainsFunc(r.blocks(tb), runsInit)
+	keyed := slices.ContainsFunc(r.blocks(tb), runsInit)
 	return recipe{row: r, text: text, config: parsed, keyed: keyed, slowed: text != printed}
 }
 

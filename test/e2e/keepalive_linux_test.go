@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/haldir-lb/haldir/internal/secret"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
@@ -155,6 +156,7 @@ func (lan *network) writeProxyNode(node, config, advice string) (home string) {
 	}
 	lan.serve(node, "127.0.0.1:8080", http.HandlerFunc(answer)).Start()
 
+	lan.write(secret.PairKey, "1 "+strings.Repeat("ab", 32)+"\n") // the quick start signs its adverts
 	home = lan.writeUnits(node, config)
 	proxyText := fmt.Sprintf(tlsProxyText, advice, lan.writeCertificate(node))
 	proxyFile := lan.write(node+".cfg", proxyText)

@@ -26,7 +26,7 @@ func (p *production) followAdvice() {
 // expectNoWarning examines the machines that the page has rebooted.
 func (p *production) expectNoWarning() {
 	p.awaitEndOfRelay()
-	if warnings := p.checkWarnings(); len(warnings) > 0 {
+	if warnings := p.checkWarnings("web1,web2"); len(warnings) > 0 {
 		p.Fatalf("after the reboots, haldir check warns: %q", warnings)
 	}
 	if warnings := p.doctorWarnings("web1,web2,rs1"); len(warnings) > 0 {
@@ -40,18 +40,18 @@ func (p *production) awaitEndOfRelay() {
 }
 
 // expectOnlyAdviceToStart requires that haldir check advises nothing but the next steps of the page.
-func (p *production) expectOnlyAdviceToStart() {
-	for _, warning := range p.checkWarnings() {
+func (p *production) expectOnlyAdviceToStart(h host) {
+	for _, warning := range p.checkWarnings(h.name) {
 		if !strings.Contains(warning, "(remedy: start haldir") {
 			p.Fatalf("haldir check warns: %s", warning)
 		}
 	}
 }
 
-// checkWarnings returns the errors and warnings of haldir check on both nodes.
-func (p *production) checkWarnings() (warnings []string) {
+// checkWarnings returns the errors and warnings of haldir check on some nodes.
+func (p *production) checkWarnings(nodes string) (warnings []string) {
 	type report struct{ Errors, Warnings []struct{ Message string } }
-	for name, r := range reports[report](p, "web1,web2", "haldir check --director --json") {
+	for name, r := range reports[report](p, nodes, "haldir check --director --json") {
 		for _, w := range slices.Concat(r.Errors, r.Warnings) {
 			warnings = append(warnings, name+": "+w.Message)
 		}

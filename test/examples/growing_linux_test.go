@@ -21,7 +21,9 @@ func growingSection(tb testing.TB) string {
 func growingCommands(tb testing.TB, pattern string) (script string) {
 	tb.Helper()
 	for _, m := range regexp.MustCompile("`("+pattern+")`").FindAllStringSubmatch(growingSection(tb), -1) {
-		script += m[1] + "\n"
+		if !strings.Contains(script, m[1]+"\n") {
+			script += m[1] + "\n"
+		}
 	}
 	if script == "" {
 		tb.Fatalf("the section has no command that matches %s", pattern)
@@ -50,13 +52,11 @@ func (h host) addEntry(setting, entry string) {
 	h.Write(testsite.ConfigPath, strings.Replace(config, opening, opening+entry+", ", 1)+"\n", 0o644)
 }
 
-// join sets up a new node with the files of a running one.
-func (h host) join(running host) {
+// join sets up a new node as the manual says. The verdict in its output may not be OK.
+func (h host) join(verdict string) {
 	s := h.site
-	s.Helper()
-	command := testenv.Commands(s, "docs/operation.md", "host=lvs3")
-	running.run(asAdmin + quoted(strings.Replace(command, "lvs3", h.name, 1)))
-	h.run(growingCommands(s, "systemctl enable[^`]*"))
+	block := testenv.Commands(s, "docs/operation.md", "haldir token lvs3")
+	s.play(strings.ReplaceAll(block, "lvs3", h.name) + verdict)
 }
 
 // expectSameConfig waits until the nodes are healthy, and have the first one's config on disk.
@@ -116,7 +116,6 @@ func TestAddingAndReplacingANode(t *testing.T) {
 			lvs1 := s.server("lvs1").plug("eth0", "lan", "192.0.2.2/24")
 			lvs2 := s.server("lvs2").plug("eth0", "lan", "192.0.2.3/24")
 			lvs3 := s.server("lvs3").plug("eth0", "lan", "192.0.2.4/24")
-			s.installSSH()
 			s.startKeyedPair(remediesFile + peers + "\n")
 			expectSameConfig(lvs1, lvs2)
 
@@ -126,7 +125,7 @@ func TestAddingAndReplacingANode(t *testing.T) {
 			}
 			lvs1.run(growingCommands(t, reloadBoth))
 			lvs1.await("haldir status | grep -o 'no messages are arriving from lvs3'", "no messages")
-			lvs3.join(lvs1)
+			lvs3.join("OK: lvs1 …")
 			expectSameConfig(lvs1, lvs2, lvs3)
 
 			lvs1.run("haldir maintenance on lvs2")
@@ -134,8 +133,7 @@ func TestAddingAndReplacingANode(t *testing.T) {
 			lvs2.PowerOn()
 			lvs2.run("rm -r /etc/haldir/* /var/lib/haldir/*")
 			lvs2.installUnits()
-			lvs2.installSSH()
-			lvs2.join(lvs1)
+			lvs2.join("…")
 			lvs2.await("haldir status | grep -o 'lvs2 .here. *maintenance'", "lvs2")
 
 			lvs1.LosePower()
@@ -165,15 +163,14 @@ func TestGrowingADRPair(t *testing.T) {
 
 	lvs1.addFromTable("A VIP")
 	lvs1.addEntry("listen", `"192.0.2.101:80"`)
-	rs1.extendSystemctl()
-	setUp(rs1, growingCommands(t, "systemctl reload[^`]*"), "192.0.2.101")
+	setUp(rs1, "true", "192.0.2.101") // the unit notices the new config
 
 	lvs1.addFromTable("An LVS port")
 	lvs1.addFromTable("A real server")
 	setUp(rs3, enable, "192.0.2.101")
 }
 
-// extendSystemctl teaches the stand-in for systemctl to mask and to reload a unit.
+// extendSystemctl teaches the stand-in for systemctl to mask a unit.
 func (h host) extendSystemctl() {
 	const script = `#!/bin/bash -e
 unit=${!#}
@@ -181,7 +178,6 @@ case $1 in
 mask)
 	[ $2 != --now ] || systemctl.basic stop $unit
 	rm /etc/units/$unit.service ;;
-reload-or-restart) kill -HUP $(</run/$unit.main) ;;
 *) exec systemctl.basic "$@" ;;
 esac
 `

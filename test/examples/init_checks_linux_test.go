@@ -151,7 +151,7 @@ func TestInitPicksTheCheckForARealServer(t *testing.T) {
 			if !tt.known {
 				command += fmt.Sprint(" --port ", tt.port)
 			}
-			h.runInit(command)
+			h.runLogged(command)
 			text := config.Text{Name: testsite.ConfigPath, Text: h.run("cat " + testsite.ConfigPath)}
 			written, err := load.Texts([]config.Text{text}, load.Options{Node: "client"})
 			testenv.Must(t, err)

@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/http"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -19,15 +18,15 @@ type initStep struct {
 	commands []string
 }
 
-// runInit runs a haldir init command as the account admin would with sudo, and returns its output.
-func (h host) runInit(command string) string {
+// runLogged runs a command whose output helps to understand a failure, and returns that output.
+func (h host) runLogged(command string) string {
 	h.site.Helper()
-	out := h.run("export SUDO_USER=admin; " + command)
+	out := h.run(command)
 	h.site.Logf("%s# %s\n%s", h.name, command, out)
 	return out
 }
 
-// initSteps returns the numbered steps in the output of haldir init.
+// initSteps returns the numbered steps in the output of haldir init or haldir join.
 func (s *site) initSteps(out string) (steps []initStep) {
 	numbered := regexp.MustCompile(`(?m)^\d+\. (.*)\n((?:  +.*\n)+)`)
 	for _, m := range numbered.FindAllStringSubmatch(out+"\n", -1) {
@@ -35,10 +34,12 @@ func (s *site) initSteps(out string) (steps []initStep) {
 		for command := range strings.Lines(m[2]) {
 			step.commands = append(step.commands, strings.TrimSpace(command))
 		}
-		steps = append(steps, step)
+		if !s.ownFirewall || !strings.HasPrefix(step.what, "Open the firewall") {
+			steps = append(steps, step)
+		}
 	}
-	if len(steps) == 0 || !slices.Contains(steps[len(steps)-1].commands, "haldir status") {
-		s.Fatalf("the steps don't end with haldir status:\n%s", out)
+	if len(steps) == 0 || strings.Contains(out, "fix this") {
+		s.Fatalf("want steps and no problem, got:\n%s", out)
 	}
 	return steps
 }
@@ -49,45 +50,66 @@ func (s *site) stepsDueBefore(b testenv.Block) []initStep {
 	if s.printed == "" || !strings.HasSuffix(b.Section, ". Start the pair") {
 		return nil
 	}
+	s.ownFirewall = true
 	steps := s.initSteps(s.printed)
 	s.printed = ""
-	return slices.DeleteFunc(steps, func(step initStep) bool { return strings.Contains(step.what, "open the firewall") })
+	return steps
 }
 
-// hostsFor returns the machines on which the reader runs a step.
-func (s *site) hostsFor(step initStep) []host {
-	switch {
-	case strings.HasPrefix(step.what, "On both nodes"):
-		return s.hostsNamed("web1,web2")
-	case strings.Contains(strings.ToLower(step.what), "on each real server"):
-		return s.hostsNamed(strings.Join(s.realServers, ","))
-	}
-	return s.hostsNamed("web1")
-}
-
-func (s *site) followStep(step initStep) {
-	for _, h := range s.hostsFor(step) {
+// followSteps runs printed steps. If one prints commands for other machines, it follows those and their steps too.
+func (h host) followSteps(steps []initStep) {
+	s := h.site
+	for _, step := range steps {
 		for _, command := range step.commands {
-			h.paste(command)
-			if command == "systemctl enable --now haldir" {
+			switch {
+			case strings.HasPrefix(command, "haldir token "):
+				s.forEachInvited(h.runLogged(command), func(other host, join string) {
+					other.followSteps(s.initSteps(other.runLogged(join)))
+				})
+			case command == "systemctl enable --now haldir":
+				h.run(command)
 				s.hosts["web1"].awaitVIP()
+			case command == "haldir check --director" && s.beforeCheck != nil:
+				s.beforeCheck(h)
+				h.run(command)
+			default:
+				h.paste(command)
 			}
 		}
 	}
 }
 
-// followInit runs a haldir init command on web1, and then each step that it prints.
+var invitation = regexp.MustCompile(`(?m)^On (.*), install haldir .*\n +(haldir join \S+ (\S+))`)
+
+// forEachInvited calls a function for each machine for which an output has a haldir join command.
+func (s *site) forEachInvited(out string, join func(h host, command string)) {
+	all := invitation.FindAllStringSubmatch(out, -1)
+	if len(all) == 0 {
+		s.Fatalf("nobody is invited:\n%s", out)
+	}
+	for _, m := range all {
+		machines := m[1]
+		if strings.Contains(machines, "real server") {
+			machines = strings.Join(s.realServers, ",")
+		}
+		for _, h := range s.hostsNamed(machines) {
+			join(h, m[2])
+		}
+	}
+}
+
+// followInit runs a haldir init command on web1 and the commands that it prints on the other machines, all with --yes.
 func (s *site) followInit(command string) {
-	s.installSSH()
-	out := s.hosts["web1"].runInit(command)
-	if strings.Contains(out, "fix this") {
-		s.Fatal("haldir init has found a problem")
-	}
-	for _, step := range s.initSteps(out) {
-		s.followStep(step)
-	}
-	for _, name := range []string{"web1", "web2"} {
-		s.hosts[name].repeatUntil("haldir check --director", "no warning or advice", func(out string, err error) bool {
+	s.forEachInvited(s.hosts["web1"].runLogged(command+" --yes"), func(h host, join string) {
+		h.runLogged(join + " --yes")
+	})
+	s.expectNoAdvice()
+}
+
+func (s *site) expectNoAdvice() {
+	for _, h := range s.hostsNamed("web1,web2") {
+		h.paste("haldir status")
+		h.repeatUntil("haldir check --director", "no warning or advice", func(out string, err error) bool {
 			return err == nil && !strings.Contains(out, "warning") && !strings.Contains(out, "Consider setting")
 		})
 	}
@@ -140,6 +162,10 @@ const echoProxy = "listen web\n mode tcp\n bind *:80\n timeout client 1m\n timeo
 func TestInitMakesAProxyPair(t *testing.T) {
 	firewalls := map[string]func(h host){
 		"ufw": func(h host) { h.run("ufw logging off; ufw --force enable") },
+		"ufw before 0.36.2": func(h host) {
+			h.Write("/usr/local/sbin/ufw", "#!/bin/bash\n[[ $* != *vrrp* ]] && exec /usr/sbin/ufw \"$@\"\n", 0o755)
+			h.run("ufw logging off; ufw --force enable")
+		},
 		"firewalld": func(h host) {
 			h.run("mkdir -p /run/dbus; dbus-daemon --system --fork")
 			h.Start("firewalld --nofork --nopid --log-target console")
@@ -151,7 +177,7 @@ func TestInitMakesAProxyPair(t *testing.T) {
 			t.Parallel()
 			testenv.Long(t)
 			testenv.Program(t, "haproxy", "haproxy")
-			testenv.Program(t, "firewall", program)
+			testenv.Program(t, "firewall", strings.Fields(program)[0])
 			s := newSite(t)
 			for name, address := range map[string]string{"web1": "192.0.2.2/24", "web2": "192.0.2.3/24"} {
 				h := s.server(name).plug("ens18", "lan", address)
@@ -205,7 +231,14 @@ func TestInitMakesANATPair(t *testing.T) {
 			add rule inet filter input ct state established accept
 			add chain inet filter forward { type filter hook forward priority 0; policy drop; }'`)
 	}
-	s.followInit("haldir init 192.0.2.100 web2 --port 80 --real 10.1.0.11:8080 --forward nat --gateway 10.1.0.1")
+	web1 := s.hosts["web1"]
+	out, err := web1.Try("haldir init 192.0.2.100 web2 --port 80 --real 10.1.0.11:8080 --forward nat " +
+		"--gateway 10.1.0.1 --yes")
+	if testsite.ExitStatus(err) != 1 {
+		t.Fatalf("haldir init can't open this firewall, so it mustn't start, but got %v and\n%s", err, out)
+	}
+	web1.followSteps(s.initSteps(out))
+	s.expectNoAdvice()
 	s.expectLVSConnectionsSurvive(client)
 }
 
@@ -218,12 +251,11 @@ func newInitSite(t *testing.T) (*site, echoClient) {
 	return s, echoClient{s.host("client").plug("eth0", "lan", "192.0.2.7/24")}
 }
 
-// realServer adds a machine that commands can name by its address.
+// realServer adds a machine that joins with the token for real servers.
 func (s *site) realServer(lan, address string) host {
 	name := fmt.Sprint("rs", len(s.realServers)+1)
 	s.realServers = append(s.realServers, name)
-	s.hosts[address] = s.server(name).plug("eth0", lan, address+"/24")
-	return s.hosts[address]
+	return s.server(name).plug("eth0", lan, address+"/24")
 }
 
 func (s *site) expectLVSConnectionsSurvive(client echoClient) {
@@ -278,7 +310,7 @@ func TestForgottenPairKeyLeavesOneMaster(t *testing.T) {
 	web1, web2 := s.host("web1"), s.host("web2")
 	web1.Plug("eth0", "lan", "2001:db8::2/64")
 	web2.Plug("eth0", "lan", "2001:db8::3/64")
-	web1.run("haldir init 2001:db8::100 web2")
+	web1.run("haldir init 2001:db8::100 web2 --print >" + testsite.ConfigPath + "; haldir pair key >/etc/haldir/pair.key")
 	web2.Write(testsite.ConfigPath, web1.run("cat "+testsite.ConfigPath), 0o644)
 	web1.Start("haldir run")
 	web1.awaitVIP()

@@ -235,11 +235,6 @@ func (p *production) follow(page string) {
 			p.onEach("web1,web2", b.Text)
 		case b.Text == client:
 			p.client = p.monitor.Start("bash -c " + quoted(client))
-		case strings.Contains(b.Text, "rs1,rs2# systemctl enable --now haldir-realserver"):
-			for _, h := range p.hostsNamed("rs1,rs2") { // the page only links to the command that copies the config
-				h.shell.Write(testsite.ConfigPath, p.web1.run("cat "+testsite.ConfigPath)+"\n", 0o600)
-			}
-			p.followBlock(b)
 		case strings.Contains(b.Text, "web1,web2# haldir doctor"):
 			p.followBlock(b)
 			p.planned("the remedies", p.followAdvice)
@@ -263,20 +258,8 @@ func (p *production) follow(page string) {
 func (p *production) startPair(steps []initStep) {
 	written := p.web1.run("cat "+testsite.ConfigPath) + "\n"
 	p.web1.run("printf %s " + quoted(withSingleAddress(slowed(written))) + " >" + testsite.ConfigPath)
-	for _, step := range steps {
-		for _, command := range step.commands {
-			if command == "haldir check --director" {
-				p.expectOnlyAdviceToStart()
-			}
-			for _, h := range p.hostsFor(step) {
-				if command == "haldir status" {
-					h.paste(command)
-				} else {
-					h.expect(command, nil)
-				}
-			}
-		}
-	}
+	p.beforeCheck = p.expectOnlyAdviceToStart
+	p.web1.followSteps(steps)
 }
 
 // slowed gives a file timers that an emulated machine can keep.

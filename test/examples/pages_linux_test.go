@@ -52,7 +52,7 @@ func TestCommandsEncryptAndExtendThePairKey(t *testing.T) {
 	}
 }
 
-// TestREADMEMakesAPair follows the README with HAProxy, including the steps that haldir init prints.
+// TestREADMEMakesAPair follows the README with HAProxy, on a terminal.
 func TestREADMEMakesAPair(t *testing.T) {
 	t.Parallel()
 	testenv.Long(t)
@@ -61,30 +61,27 @@ func TestREADMEMakesAPair(t *testing.T) {
 	readme := testenv.Page(t, "README.md")
 	tomlBlock := regexp.MustCompile("(?s)```toml\n(.*?)```")
 	config := tomlBlock.FindStringSubmatch(readme)[1]
-	commands := testenv.Commands(t, "README.md", "systemctl enable --now haldir")
 	const status = "haldir status"
-	web1 := s.server("web1").plug("eth0", "lan", "192.0.2.1/24")
-	web2 := s.server("web2").plug("eth0", "lan", "192.0.2.2/24")
+	web1 := s.server("web1").plug("eth0", "lan", "192.0.2.2/24")
+	web2 := s.server("web2").plug("eth0", "lan", "192.0.2.3/24")
 	for _, h := range []host{web1, web2} {
 		const proxy = "frontend web\n mode http\n bind *:80\n http-request return status 200\n"
 		h.Write("/etc/haproxy/haproxy.cfg", proxy, 0o644)
 		h.run("systemctl start haproxy")
 	}
 	web1.await("ss -Hltn sport = :80", "LISTEN") // so that haldir init finds the proxy
-	s.installSSH()
-	steps := s.initSteps(web1.runInit(testenv.Commands(t, "README.md", "haldir init")))
+	out := web1.onTerminal(testenv.Commands(t, "README.md", "haldir init"), "y\n")
 	if written := web1.run("cat " + testsite.ConfigPath); strings.TrimSpace(written) != strings.TrimSpace(config) {
 		t.Fatalf("haldir init wrote\n%s\nbut the README shows\n%s", written, config)
 	}
-	printed := ""
-	for _, step := range steps {
-		s.followStep(step)
-		printed += strings.Join(step.commands, "\n") + "\n"
+	token := regexp.MustCompile(`haldir join 192.0.2.2 (\S+)`).FindStringSubmatch(out)
+	if token == nil {
+		t.Fatalf("haldir init has printed no command for web2:\n%s", out)
 	}
-	if !strings.HasSuffix(printed, commands) {
-		t.Errorf("the README says that the steps end with\n%s\nbut they are\n%s", commands, printed)
+	out = web2.onTerminal(strings.Replace(testenv.Commands(t, "README.md", "haldir join"), "TOKEN", token[1], 1), "y\n")
+	if !strings.HasSuffix(out, "OK: web1 serves, web2 can take over.") {
+		t.Fatalf("haldir join doesn't end as the README says:\n%s", out)
 	}
-	web2.await(status, "OK: web1 serves, web2 can take over.")
 
 	// The commands of a remedy open the firewall that has caused it.
 	web2.run("nft 'add table inet filter; add chain inet filter input " +

@@ -108,7 +108,7 @@ func TestPassiveFTPWorksAfterInit(t *testing.T) {
 				h.Write("/var/lib/ftp/name", h.name, 0o644)
 			}
 
-			out := web1.runInit(fmt.Sprintf("haldir init 192.0.2.100 web2 --port 21 --real %[1]s11 --real %[1]s12 %s",
+			out := web1.runLogged(fmt.Sprintf("haldir init 192.0.2.100 web2 --port 21 --real %[1]s11 --real %[1]s12 %s",
 				network, flags))
 			needsRecipe := strings.Contains(out, "docs/recipes.md#ftp")
 			if needsRecipe == (mode == "nat") {

@@ -1,7 +1,6 @@
 package examples
 
 import (
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,11 +18,9 @@ var (
 	editHeading = regexp.MustCompile(`^# in (\S+) of (/\S+) on (.*)\n`)
 	// appendHeading matches the first line of tables to add, as "# at the end of /etc/haldir/haldir.toml on lvs1".
 	appendHeading = regexp.MustCompile(`^# at the end of (/\S+) on (.*)\n`)
-	// upload matches a copy to a directory on another machine, as "scp /etc/haldir/pair.key 192.0.2.3:/etc/haldir/".
-	upload = regexp.MustCompile(`^scp (/\S+) (\S+):(/\S+/)$`)
-	// readOnly matches commands that change nothing. Like a reader, the test repeats them until the output is right.
+	// readOnly matches commands that are harmless to repeat. Like a reader, the test repeats them until the output is right.
 	readOnly = regexp.MustCompile(`^(curl|promtool query|ip -brief|ip route (get|show)|ss|dig|ping|conntrackd -e|` +
-		`haldir (check|status|arp|connections|doctor|events|trace|realserver (status|verify)))\b`)
+		`haldir (token|check|status|arp|connections|doctor|events|trace|realserver (status|verify)))\b`)
 	// varying matches the parts of an output that differ between runs.
 	varying = regexp.MustCompile(`\b(` + anyMAC + `|` + anyTime + `|` + anyClientPort + `|` + anyDuration + `)\b`)
 )
@@ -41,8 +38,8 @@ const (
 func (s *site) follow(page string) {
 	s.Helper()
 	for _, b := range testenv.Blocks(s, page) {
-		for _, step := range s.stepsDueBefore(b) {
-			s.followStep(step)
+		if steps := s.stepsDueBefore(b); len(steps) > 0 {
+			s.hosts["web1"].followSteps(steps)
 		}
 		forThisSite := s.variant == "" || b.IsFor(s.variant)
 		if forThisSite && !b.IsForIPv6() {
@@ -125,25 +122,15 @@ func (s *site) play(block string) {
 			switch {
 			case command == "reboot":
 				h.reboot()
-			case upload.MatchString(command):
-				h.upload(command)
+			case strings.HasPrefix(command, "haldir join "):
+				h.expect(strings.Replace(command, "TOKEN", s.token, 1), output)
 			case strings.HasPrefix(command, "haldir init "):
-				s.printed = h.runInit(command)
+				s.printed = h.runLogged(command)
 			default:
 				h.expect(command, output)
 			}
 		}
 		lines = lines[nextPrompt:]
-	}
-}
-
-// upload stands in for scp as root. Pages only use that for the pair key, whose mode scp would keep.
-func (h host) upload(command string) {
-	h.site.Helper()
-	m := upload.FindStringSubmatch(command)
-	file, machine, directory := m[1], m[2], m[3]
-	for _, to := range h.site.hostsNamed(machine) {
-		to.shell.Write(directory+path.Base(file), h.run("cat "+file)+"\n", 0o600)
 	}
 }
 
@@ -161,6 +148,9 @@ func (h host) expect(command string, want []string) {
 			good = len(missingLines(out, want)) == 0
 		}
 		if good {
+			if m := invitation.FindStringSubmatch(out); m != nil {
+				h.site.token = m[3]
+			}
 			h.site.Logf("%s# %s (%.1f s)\n%s", h.name, command, time.Since(start).Seconds(), out)
 		} else if !readOnly.MatchString(command) {
 			h.site.Fatalf("%s# %s: %v, want %q, got\n%s", h.name, command, err, want, out)

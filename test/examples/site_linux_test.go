@@ -15,9 +15,12 @@ import (
 type site struct {
 	*testsite.Site
 	hosts       map[string]host
-	variant     string   // of a page that has several, such as "DR"
-	printed     string   // by a guide's haldir init, until the reader has followed it
-	realServers []string // the names of those that haldir init's steps are for
+	variant     string     // of a page that has several, such as "DR"
+	printed     string     // by a guide's haldir init, until the reader has followed it
+	realServers []string   // the names of those that join with haldir init's token
+	token       string     // from a guide's last haldir token
+	beforeCheck func(host) // if it's set, it runs before a printed haldir check --director
+	ownFirewall bool       // the reader skips the printed firewall rules
 }
 
 // host is a machine of a site.

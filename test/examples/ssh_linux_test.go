@@ -41,10 +41,8 @@ const asAdmin = "cd /run/admin; setpriv --reuid 1000 --regid 1000 --clear-groups
 
 // installSSH lets the site's machines reach each other as admin, but not as root. Add all machines first.
 func (s *site) installSSH() {
-	for name, h := range s.hosts {
-		if name == h.name { // not a real server's address
-			h.installSSH()
-		}
+	for _, h := range s.hosts {
+		h.installSSH()
 	}
 }
 
@@ -53,7 +51,6 @@ func (h host) installSSH() {
 		h.Write("/usr/local/sbin/"+program, text, 0o755)
 	}
 	h.run("install -d -o 1000 /run/admin")
-	h.run("[ ! -d ~root/.ssh ] || mount -t tmpfs keys ~root/.ssh") // haldir init looks for root's keys
 	listener := h.Listen("127.0.0.1:22")
 	go func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {

@@ -19,7 +19,7 @@ func TestProxyTutorial(t *testing.T) {
 	s := newSite(t)
 	s.host("client").plug("eth0", "lan", "192.0.2.7/24")
 	s.server("web1").plug("eth0", "lan", "192.0.2.2/24")
-	s.hosts["192.0.2.3"] = s.server("web2").plug("eth0", "lan", "192.0.2.3/24")
+	s.server("web2").plug("eth0", "lan", "192.0.2.3/24")
 	s.follow("docs/tutorials/proxy.md")
 	s.hosts["web1"].run("haldir reload --pair --dry-run") // needs the pair key
 }
@@ -72,7 +72,7 @@ func newLVSSite(t *testing.T) *site {
 	testenv.Program(t, "curl", "curl")
 	s := newSite(t)
 	s.server("lvs1").plug("eth0", "lan", "192.0.2.2/24")
-	s.hosts["192.0.2.3"] = s.server("lvs2").plug("eth0", "lan", "192.0.2.3/24")
+	s.server("lvs2").plug("eth0", "lan", "192.0.2.3/24")
 	s.allowReboot("lvs1", "haldir")
 	s.allowReboot("lvs2", "haldir")
 	return s

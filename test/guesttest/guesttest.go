@@ -60,7 +60,7 @@ func Step(
 	}
 	if moduleDir != "" {
 		guestModuleDir := sourceDir + "/" + modulePath
-		for _, name := range []string{"etc/examples", "etc/systemd", "docs", "README.md"} {
+		for _, name := range []string{"etc/examples", "etc/firewall", "etc/systemd", "docs", "README.md"} {
 			file := filepath.Join(moduleDir, name)
 			if exists(file) {
 				files[guestModuleDir+"/"+name] = file

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -13,37 +14,34 @@ import (
 func TestFirewallCommandsForNAT(t *testing.T) {
 	p := choose(t, lvs+"10.1.0.11:8080 --forward nat --gateway 10.1.0.1", testHost())
 	ufw := func(firewall.Path) []firewall.Blocker { return []firewall.Blocker{{Program: "ufw"}} }
-	const oldUFW = " # ufw older than 0.36.2 needs from OTHER-NODE-IP instead of proto vrrp"
 	want := []string{
-		"ufw allow in on eth0 proto vrrp" + oldUFW,
+		"ufw allow in on eth0 proto vrrp || ufw allow in on eth0 to 224.0.0.18",
 		"ufw allow in on eth0 to any port 9513",
 		"ufw allow in on eth1 to any port 9513",
 		"ufw allow in on eth1 to any port 8848 proto udp",
 		"ufw allow in on eth0 to any port 80 proto tcp",
 		"ufw route allow in on eth1 out on eth0 from 10.1.0.0/24 port 8080 proto tcp",
 	}
-	if got := p.firewallCommands(loadText(t, p.Config(), "web1"), ufw); !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+	o := Opening{closing: ufw}
+	o.openNode(loadText(t, p.Config(), "web1"))
+	if !slices.Equal(o.Commands, want) || o.Program != "ufw" {
+		t.Errorf("got %q for %q, want %q", o.Commands, o.Program, want)
 	}
 }
 
 func TestStepsRepeatUnusualFlags(t *testing.T) {
-	r := Result{Plan: choose(t, "2001:db8::100 web2.example.com --port 80 --real 2001:db8::11", testHost())}
-	got := commandsOf(r.Steps(Site{Path: "/it's here/a.toml", CustomPath: true, CustomNode: true}))
-	const path = `'/it'\''s here/a.toml'`
-	for _, want := range []string{
-		"| ssh web2.example.com ",
-		"haldir run -c " + path + " --node web2",
-		"for host in 2001:db8::11; do ",
-	} {
-		if !slices.ContainsFunc(got, func(command string) bool { return strings.Contains(command, want) }) {
-			t.Errorf("%q lacks %s", got, want)
-		}
+	p := choose(t, "2001:db8::100 web2.example.com --port 80 --real 2001:db8::11", testHost())
+	r := Result{Plan: p, Startup: &Startup{isNode: true}}
+	got := commandsOf(r.Steps(Site{Path: "/it's here/a.toml", Node: "web1", CustomPath: true, CustomNode: true}))
+	const flags = ` -c '/it'\''s here/a.toml' --node web1`
+	want := []string{"haldir check --director" + flags, "haldir run" + flags, "haldir token 2001:db8::11 web2"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
 func TestStepsWarnBeforeTheyReplaceAConfig(t *testing.T) {
-	r := Result{Plan: choose(t, "192.0.2.100 web2", testHost())}
+	r := Result{Plan: choose(t, "192.0.2.100 web2", testHost()), Startup: &Startup{}}
 	for _, occupied := range []bool{true, false} {
 		first := r.Steps(Site{Path: "/etc/haldir/haldir.toml", Unwritten: true, Occupied: occupied})[0]
 		if strings.Contains(first.What, "would replace it") != occupied {
@@ -67,7 +65,7 @@ func TestStepsBeginWithMaskingKeepalivedIfItHasTheVIP(t *testing.T) {
 			"etc/keepalived/keepalived.conf": {Data: []byte("include web.conf\n")},
 			"etc/keepalived/web.conf":        {Data: []byte("vrrp_instance A {\nvirtual_ipaddress {\n" + vip + "\n}\n}\n")},
 		}
-		r := Result{Plan: p, Keepalived: p.sharedWithKeepalived(root)}
+		r := Result{Plan: p, Startup: &Startup{mask: maskKeepalived(root, []netip.Addr{p.VIP.Addr()})}}
 		first := commandsOf(r.Steps(Site{Path: "/etc/haldir/haldir.toml"}))[0]
 		if (first == preflight.MaskKeepalived) != want {
 			t.Errorf("if keepalived has %s, the first command is %q", vip, first)
@@ -75,15 +73,15 @@ func TestStepsBeginWithMaskingKeepalivedIfItHasTheVIP(t *testing.T) {
 	}
 }
 
-func TestRealServersAreSetUpBeforeTheNodes(t *testing.T) {
-	for flags, onRealServer := range map[string]string{
-		"192.0.2.11": "systemctl enable --now haldir-realserver",
-		"10.1.0.11 --forward nat --gateway 10.1.0.1": "ip route replace default via 10.1.0.1",
+func TestOnlyRealServersThatNeedASetupAreInvited(t *testing.T) {
+	for flags, want := range map[string]string{
+		"192.0.2.11 --real 192.0.2.12":               "192.0.2.11 192.0.2.12 web2",
+		"10.1.0.11 --forward nat --gateway 10.1.0.1": "10.1.0.11 web2",
+		"192.0.2.11 --forward snat":                  "web2",
+		"192.0.2.2 --real 192.0.2.3":                 "web2",
 	} {
-		r := Result{Plan: choose(t, lvs+flags, testHost())}
-		got := commandsOf(r.Steps(Site{Path: "/etc/haldir/haldir.toml"}))
-		if i := slices.Index(got, onRealServer); i < 0 || i > slices.Index(got, "systemctl enable --now haldir") {
-			t.Errorf("got %q, want %q before the nodes start", got, onRealServer)
+		if got := strings.Join(choose(t, lvs+flags, testHost()).Invited(), " "); got != want {
+			t.Errorf("with --real %s, got %q, want %q", flags, got, want)
 		}
 	}
 }

@@ -87,7 +87,7 @@ func (p *Plan) Alternatives(site Site) (steps []Step) {
 
 // redo returns the command line that replaces the config that was just written, using further flags.
 func (p *Plan) redo(site Site, flags string) string {
-	command := fmt.Sprintf("haldir init %s %s%s", shellWord(p.typed.VIP), p.OtherHost, flags)
+	command := fmt.Sprintf("haldir init %s %s%s", shellWord(p.typed.VIP), p.typed.Other, flags)
 	if p.typed.Interface != "" {
 		command += " --interface " + shellWord(p.typed.Interface)
 	}

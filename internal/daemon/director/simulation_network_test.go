@@ -63,7 +63,7 @@ func (sn *simulatedNetwork) loses(from, what string) bool {
 }
 
 func (sn *simulatedNetwork) connector(name string) pairsync.Connector {
-	return func(server api.Partner, env nodeview.Env) pairsync.Link {
+	return func(server api.Partner, _ api.Admitter, env nodeview.Env) pairsync.Link {
 		l := &simulatedLink{simulatedNetwork: sn, name: name, server: server, env: env}
 		sn.locked(func() { sn.links[name] = l })
 		return l

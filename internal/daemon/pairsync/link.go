@@ -27,8 +27,9 @@ type Link interface {
 	Client(other peermsg.Peer, by string) api.Partner
 }
 
-// Connector creates a Link that passes incoming requests from other nodes to server.
-type Connector func(server api.Partner, env nodeview.Env) Link
+// Connector creates a Link that passes incoming requests from other nodes to server, and those from machines with a
+// token to admitter.
+type Connector func(server api.Partner, admitter api.Admitter, env nodeview.Env) Link
 
 // useKeys reads the pair key file and passes the keys to the link. It runs before every sync, so a new key file takes
 // effect automatically. If there is no key, the link stops listening. If the file can't be read, the link keeps

@@ -66,6 +66,8 @@ type Options struct {
 	// Connect creates the link to the other nodes, and is nil if there are none. Keys reads the pair keys.
 	Connect Connector
 	Keys    func() ([]secret.Key, error)
+	// Admitter answers the machines that join with a token.
+	Admitter api.Admitter
 
 	Reloader *reload.Reloader
 	// Maintenance turns this node's maintenance mode on or off.
@@ -119,7 +121,7 @@ type outcome struct {
 func New(n Node, o Options, env nodeview.Env) *Syncer {
 	p := &Syncer{Options: o, node: n, env: env, wake: make(chan struct{}, 1)}
 	if o.Connect != nil {
-		p.link = o.Connect(p, env)
+		p.link = o.Connect(p, o.Admitter, env)
 	}
 	p.configs = newConfigs(o.Reloader, o.StateFolder, env, p.Wake, p.retire)
 	p.moves = newMoves(o.LastMove, o.StateFolder, p.Wake)

@@ -21,16 +21,17 @@ import (
 // OverTLS returns a Connector for links on which both nodes use TLS to prove that they have the pair key. Each request
 // uses a new connection.
 func OverTLS(streams peermsg.Streams) Connector {
-	return func(server api.Partner, env nodeview.Env) Link {
-		return &tlsLink{streams: streams, server: server, env: env, close: func() {}}
+	return func(server api.Partner, admitter api.Admitter, env nodeview.Env) Link {
+		return &tlsLink{streams: streams, server: server, admitter: admitter, env: env, close: func() {}}
 	}
 }
 
 // tlsLink implements Link with TLS, using certificates derived from the pair keys.
 type tlsLink struct {
-	streams peermsg.Streams
-	server  api.Partner
-	env     nodeview.Env
+	streams  peermsg.Streams
+	server   api.Partner
+	admitter api.Admitter
+	env      nodeview.Env
 
 	keys    []secret.Key               // the keys from which tls was made
 	close   func()                     // stops listening for other nodes
@@ -74,13 +75,18 @@ func (l *tlsLink) UseKeys(keys []secret.Key) error {
 	serving, stop := context.WithCancel(l.env.Background)
 	l.close = stop
 	l.serving.Store(true)
-	current := func(*tls.ClientHelloInfo) (*tls.Config, error) { return l.tlsConfig() }
+	current := func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		if hello.ServerName != "" {
+			return l.admitter.TLS(hello.ServerName)
+		}
+		return l.tlsConfig()
+	}
 	keyed := keyedListener{Listener: listener, current: &l.tls}
 	secured := tls.NewListener(keyed, &tls.Config{GetConfigForClient: current})
 	l.env.Go(func() {
 		defer l.serving.Store(false)
 		defer stop()
-		if err := api.ServePartner(serving, secured, l.server, l.env.Log); err != nil {
+		if err := api.ServePartner(serving, secured, l.server, l.admitter, l.env.Log); err != nil {
 			l.env.Log.Error("cannot answer other nodes; retrying", "error", err)
 		}
 	})

@@ -97,7 +97,7 @@ func startNode(t *testing.T, name string) *testNode {
 	_, err := reloader.First(false /* restarted */)
 	testenv.Must(t, err)
 	options := Options{
-		Connect:     func(api.Partner, nodeview.Env) Link { return n },
+		Connect:     func(api.Partner, api.Admitter, nodeview.Env) Link { return n },
 		Keys:        func() ([]secret.Key, error) { return nil, nil },
 		Reloader:    reloader,
 		LastMove:    func() uint64 { return 0 },

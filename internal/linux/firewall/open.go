@@ -42,6 +42,19 @@ func ToPort(protocol string, port uint16) Match {
 	}
 }
 
+// ToPorts matches packets to a range of ports, including both ends.
+func ToPorts(protocol string, first, last uint16) Match {
+	if first == last {
+		return ToPort(protocol, first)
+	}
+	return Match{
+		NFT:       fmt.Sprintf("%s dport %d-%d", protocol, first, last),
+		IPTables:  fmt.Sprintf("-p %s --dport %d:%d", protocol, first, last),
+		Firewalld: fmt.Sprintf("--add-port=%d-%d/%s", first, last, protocol),
+		UFW:       fmt.Sprintf("to any port %d:%d proto %s", first, last, protocol),
+	}
+}
+
 // FromPort matches packets from a port. Firewalld and ufw have no simple command for that.
 func FromPort(protocol string, port uint16) Match {
 	return Match{
@@ -75,6 +88,14 @@ var Adverts = Match{
 	UFW:       "proto vrrp",
 }
 
+// ToAdvertGroup matches all packets to VRRP's multicast group, for a ufw that can't match the protocol.
+func ToAdvertGroup(ipv6 bool) Match {
+	if ipv6 {
+		return Match{UFW: "to ff02::12"}
+	}
+	return Match{UFW: "to 224.0.0.18"}
+}
+
 // Command returns a command line that makes the chain accept packets on a path. If the program has no such command, the
 // text describes the rule.
 func (b Blocker) Command(p Path, accept ...Match) Fix {
@@ -86,6 +107,9 @@ func (b Blocker) Command(p Path, accept ...Match) Fix {
 	blockers := map[Path][]Blocker{p: {b}}
 	return commandLine(blockers, accept...)
 }
+
+// SavesRules reports whether the rules from the commands for this chain survive a reboot.
+func (b Blocker) SavesRules() bool { return b.Program == "firewalld" || b.Program == "ufw" }
 
 // hasCommand reports whether the program that manages the chain has a command for a match.
 func (b Blocker) hasCommand(m Match) bool {

@@ -132,7 +132,7 @@ func (s site) printed(page, containing, program string) (script string) {
 // checkPrintedCommands checks that the commands in the documents open the firewall. The script reset closes it.
 func (s site) checkPrintedCommands(program, reset string) {
 	s.run(reset)
-	s.checkOpens(s.printed("docs/vrrp.md", "--add-protocol", program), directors)
+	s.checkOpens(s.printed("docs/vrrp.md", "--add-service", program), directors)
 	s.run(reset)
 	production := map[string]string{
 		"firewall-cmd": testenv.Commands(s, "docs/production.md", "--add-protocol=vrrp"),
@@ -164,6 +164,7 @@ func TestCommandsOpenFirewalld(t *testing.T) {
 	testenv.Long(t)
 	testenv.Program(t, "firewall", "firewalld")
 	s := newSite(t, "/etc/firewalld")
+	s.Write(t, "/etc/firewalld/services/haldir-node.xml", testenv.Page(t, "etc/firewall/haldir-node.xml"), 0o644)
 	s.run("mkdir /run/dbus; dbus-daemon --system --fork; " +
 		"firewall-offline-cmd --zone=work --add-interface=eth0; firewall-offline-cmd --set-default-zone=work")
 	s.Start(t, "firewalld", "firewalld --nofork --nopid --log-target console")
@@ -185,13 +186,14 @@ func TestCommandsOpenFirewalld(t *testing.T) {
 	}
 	s.run("grep vrrp /etc/firewalld/zones/work.xml && grep 9513 /etc/firewalld/zones/work.xml")
 	s.checkPrintedCommands("firewall-cmd",
-		`sed -i '/<port\|<protocol/d' /etc/firewalld/zones/work.xml; firewall-cmd --complete-reload`)
+		`sed -i '/<port\|<protocol\|haldir-node/d' /etc/firewalld/zones/work.xml; firewall-cmd --complete-reload`)
 }
 
 func TestCommandsOpenUFW(t *testing.T) {
 	testenv.Long(t)
 	testenv.Program(t, "firewall", "ufw")
 	s := newSite(t, "/etc/ufw")
+	s.Write(t, "/etc/ufw/applications.d/haldir-node", testenv.Page(t, "etc/firewall/haldir-node.ufw"), 0o644)
 	const reset = "ufw --force reset; ufw logging off; ufw --force enable"
 	s.run(reset)
 	s.renumberNeighbour("192.0.2.3/24") // the other node

@@ -124,6 +124,7 @@ func (n proxyHost) startProxy() *testenv.Process {
 func (n proxyHost) startHaldir(binary string) *testenv.Process {
 	block, _ := slicesx.Find(testenv.Blocks(n, "README.md"), func(b testenv.Block) bool { return b.Language == "toml" })
 	config := strings.Replace(block.Text, `process = "haproxy"`, fmt.Sprintf("process = %q", n.program()), 1)
+	n.write("pair.key", "1 "+strings.Repeat("ab", 32)+"\n")
 	runDir, err := os.MkdirTemp("/dev/shm", "haldir") // in memory, like /run
 	testenv.Must(n, err)
 	n.Cleanup(func() { _ = os.RemoveAll(runDir) })
