@@ -28,6 +28,9 @@ type Lingering struct {
 	// Lost lists the VIPs that another node holds after a fault. They may come back, so only the connections that their
 	// server has already closed are reset.
 	Lost []netip.Addr
+	// Failing lists those of Lost for which a tracker is still down. Their clients that are waiting for an answer are
+	// reset too.
+	Failing []netip.Addr
 }
 
 // KeptService describes an IPVS service that stays in the kernel after a handover, so that its connections can finish.
@@ -45,6 +48,7 @@ func (l Lingering) HasRules() bool { return len(l.Relays)+len(l.Hidden)+len(l.Le
 func (l Lingering) Equal(other Lingering) bool {
 	return slices.Equal(l.Gone, other.Gone) &&
 		slices.Equal(l.Lost, other.Lost) &&
+		slices.Equal(l.Failing, other.Failing) &&
 		maps.Equal(l.Services, other.Services) &&
 		reflect.DeepEqual(l.Relays, other.Relays) &&
 		reflect.DeepEqual(l.Leaving, other.Leaving) &&
