@@ -16,7 +16,7 @@ type LingerHost interface {
 	// whether anything changed.
 	SetRelays(context.Context, []relay.Relay) (changed bool, err error)
 	// SetHidden replaces the nftables rules that keep an old master from answering ARP for VIPs that it still accepts
-	// packets for, and reports whether anything changed. It also adds, renews and ends the leases in relay.Hidden.Lease.
+	// packets for, and reports whether anything changed. It also adds, renews and ends their leases.
 	SetHidden(context.Context, []relay.Hidden) (changed bool, err error)
 	// TryLinger returns an error if the kernel lacks something that a linger needs. It may load kernel modules, but
 	// changes nothing else.

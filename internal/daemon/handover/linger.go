@@ -30,7 +30,9 @@ func validateLinger(duration *api.Milliseconds) error {
 // OrderLinger sets the linger for the virtual routers that the named node is about to give up, and for the connections
 // that are already finishing there. It's for "maintenance on", and does nothing if duration is nil. Call done once the
 // node has handed over.
-func (p *Procedures) OrderLinger(ctx context.Context, node string, duration *api.Milliseconds) (done func(), err error) {
+func (p *Procedures) OrderLinger(
+	ctx context.Context, node string, duration *api.Milliseconds,
+) (done func(), err error) {
 	if duration == nil {
 		return func() {}, nil
 	}
@@ -70,7 +72,8 @@ func (p *Procedures) orderLinger(
 	able := slicesx.Filter(routers, func(v config.VRRP) bool { return s.Config.LingerObstacle(v) == "" })
 	orders := make(linger.Orders)
 	for _, v := range able {
-		orders[config.Block(v.Name)] = peermsg.LingerOrder{ID: s.Now.UnixMicro(), Node: oldMaster(v), For: duration.Duration()}
+		order := peermsg.LingerOrder{ID: s.Now.UnixMicro(), Node: oldMaster(v), For: duration.Duration()}
+		orders[config.Block(v.Name)] = order
 	}
 	check := func(s Snapshot) (pending error) {
 		for _, v := range able {

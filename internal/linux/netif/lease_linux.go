@@ -26,8 +26,8 @@ var leaseHolder = netip.AddrFrom4([4]byte{127, 'h', 'a', 'l'})
 // LeaseLocal makes the host accept packets for an address as LocalRoute does, but only for LeaseTime, so that nothing
 // has to clean up if haldir is killed. Call it again to renew the lease.
 //
-// For IPv6, it sets the expiry of that same route. An IPv4 route can't expire, but an address can, and the kernel adds a
-// local route for the peer of an address on lo. The LocalRoute has to be removed in that case.
+// For IPv6, it sets the expiry of that same route. An IPv4 route can't expire, but an address can, and the kernel adds
+// a local route for the peer of an address on lo. The LocalRoute has to be removed in that case.
 func LeaseLocal(a netip.Addr) error {
 	seconds := uint32(LeaseTime / time.Second)
 	kind, body := unix.RTM_NEWROUTE, expiringRoute(LocalRoute(a), seconds)
