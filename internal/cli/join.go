@@ -148,11 +148,19 @@ func examineJoined(ctx context.Context, cfg *config.Config, isRealServer bool) (
 
 // finishNode waits for the verdict and prints it, with the rest of the status unless all is well.
 func (c *joinCommand) finishNode(ctx context.Context) error {
-	const firstChecks = 10 * time.Second
+	const (
+		firstChecks = 10 * time.Second
+		steady      = 2 * time.Second // by then, the master has also heard that this node is ready
+	)
 	isWell := func(s api.Status) bool { return s.Pair.Well() && hasNoProblems(s) }
+	lastUnwell := time.Now()
 	status, err := c.awaitStatus(ctx, "the verdict", func(s api.Status) bool {
+		if isWell(s) {
+			return time.Since(lastUnwell) > steady
+		}
+		lastUnwell = time.Now()
 		lasts := !s.Pair.Since.IsZero() && s.At.Sub(s.Pair.Since) > firstChecks
-		return isWell(s) || (s.Pair.Cause == api.CauseRealServers && lasts) // they may not have joined yet
+		return s.Pair.Cause == api.CauseRealServers && lasts // they may not have joined yet
 	})
 	switch {
 	case err != nil:
