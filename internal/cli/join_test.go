@@ -17,6 +17,7 @@ const unusualServices = `
 name = "web"
 interface = "eth0"
 router_id = 100
+interval = "1.5s"
 priority = { "lvs1.example.org" = 150, lvs2 = 100 }
 addresses = ["192.0.2.100/24", "192.0.2.101/24", "2001:db8::100/64"]
 also = ["198.51.100.1/32"]

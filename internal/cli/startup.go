@@ -64,7 +64,11 @@ func (s *starter) site() (site setup.Site, err error) {
 func (s *starter) start(ctx context.Context, startup *setup.Startup, site setup.Site, steps []setup.Step) (bool, error) {
 	printProblems(s.stdout, startup.Problems)
 	if startup.NeedsOperator || !site.FitsUnits() || !s.agrees(startup) {
-		printSteps(s.stdout, notStarted, steps)
+		introduction := notStarted
+		if startup.NeedsOperator {
+			introduction = "haldir can't do all of this for you. " + notStarted
+		}
+		printSteps(s.stdout, introduction, steps)
 		return false, failUnless(!s.yes)
 	}
 	for _, command := range startup.Commands() {

@@ -109,18 +109,18 @@ func TestGrowingAProxyPair(t *testing.T) {
 
 func TestAddingAndReplacingANode(t *testing.T) {
 	t.Parallel()
-	for name, peers := range map[string]string{"multicast": "", "peers": `peers = ["192.0.2.2", "192.0.2.3"]`} {
+	for name, setting := range map[string]string{"multicast": `hmac = "enforce"`, "peers": `peers = ["192.0.2.2", "192.0.2.3"]`} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSite(t)
 			lvs1 := s.server("lvs1").plug("eth0", "lan", "192.0.2.2/24")
 			lvs2 := s.server("lvs2").plug("eth0", "lan", "192.0.2.3/24")
 			lvs3 := s.server("lvs3").plug("eth0", "lan", "192.0.2.4/24")
-			s.startKeyedPair(remediesFile + peers + "\n")
+			s.startKeyedPair(remediesFile + setting + "\n")
 			expectSameConfig(lvs1, lvs2)
 
 			lvs1.addFromTable("A third node")
-			if peers != "" {
+			if name == "peers" {
 				lvs1.addEntry("peers", `"192.0.2.4"`)
 			}
 			lvs1.run(growingCommands(t, reloadBoth))

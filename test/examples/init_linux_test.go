@@ -100,7 +100,7 @@ func (s *site) forEachInvited(out string, join func(h host, command string)) {
 
 // followInit runs a haldir init command on web1 and the commands that it prints on the other machines, all with --yes.
 func (s *site) followInit(command string) {
-	s.forEachInvited(s.hosts["web1"].runLogged(command+" --yes"), func(h host, join string) {
+	s.forEachInvited(s.hosts["web1"].runLogged(strings.TrimSpace(command)+" --yes"), func(h host, join string) {
 		h.runLogged(join + " --yes")
 	})
 	s.expectNoAdvice()

@@ -148,6 +148,9 @@ real = [{ address = "192.0.2.11" }]
 
 	s.play(setUp + "OK: rs1 is set up for web, …")
 	rs1.run("ip -o address show lo | grep 192.0.2.100; test ! -e /etc/haldir/pair.key; ! grep -r hunter2 /etc/haldir")
+	if out, _ := rs1.Try("haldir doctor --json"); strings.Contains(out, "vrrp-") || !strings.Contains(out, `"findings"`) {
+		t.Errorf("the real server's config doesn't fit the adverts:\n%s", out)
+	}
 	lvs1.run("timeout 5 bash -c ': </dev/tcp/192.0.2.11/80'")
 	rs3.expectUnchanged("haldir join 192.0.2.2 "+lvs1.newToken("192.0.2.11"), "this token is for 192.0.2.11")
 	rs3.runLogged("echo " + lvs1.newToken("192.0.2.13") + " | haldir join 192.0.2.2 --yes") // before it's in the pool

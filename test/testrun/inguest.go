@@ -24,7 +24,7 @@ import (
 var basePrograms = []string{
 	"/bin/sh", "bash", "cat", "chmod", "choom", "cp", "date", "env", "false", "grep", "head", "id", "ln", "mkdir",
 	"mount", "mv", "nsenter", "rm", "setpriv", "setsid", "sleep", "sort", "tail", "touch", "true", "unshare",
-	"base64", "cmp", "sha256sum", "tar",
+	"base64", "sha256sum", "tar",
 }
 
 // longPrograms are also copied for the long tests.

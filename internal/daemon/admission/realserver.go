@@ -27,6 +27,7 @@ func RealServerConfig(c *config.Config) string {
 	for _, v := range c.VRRP {
 		line("\n[[vrrp]]\nname = %q\ninterface = %q", v.Name, cmp.Or(v.InterfaceTemplate, v.Interface))
 		line("router_id = %d\npriority = %s", v.RouterID, priorities(v.Priorities))
+		line("version = %d\ninterval = %q", v.Version, v.Interval) // haldir doctor compares them with the adverts
 		line("addresses = %s", list(v.Addresses, netip.Prefix.String))
 		if len(v.Also) > 0 {
 			line("also = %s", list(v.Also, config.ExtraAddress.Text))
