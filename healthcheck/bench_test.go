@@ -33,7 +33,7 @@ func BenchmarkTCP(b *testing.B) {
 	address := listen(b, discard)
 	b.ReportAllocs()
 	for b.Loop() {
-		r := checkHandshake(b.Context(), time.Now(), Target{Address: address})
+		r := Handshake(b.Context(), time.Now(), Target{Address: address})
 		if r.Outcome != Pass {
 			b.Fatalf("result = %+v", r)
 		}

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// connector does the same as checkHandshake, but for many targets at the same time, without a goroutine or a
+// connector does the same as Handshake, but for many targets at the same time, without a goroutine or a
 // timer for each target. That takes half the CPU time of the standard dialer. Only one goroutine may use a
 // connector.
 type connector struct {

@@ -45,7 +45,7 @@ func (s MySQL) checker() (Checker, error) {
 	})
 	return func(ctx context.Context, now time.Time, t Target) Result {
 		if delays.mustSkip(now, t) {
-			return delayedLogin(checkHandshake(ctx, now, t))
+			return delayedLogin(Handshake(ctx, now, t))
 		}
 		return checkLogin(ctx, now, t)
 	}, nil

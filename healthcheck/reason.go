@@ -17,7 +17,7 @@ const (
 	ReasonNotLeader   Reason = "not the leader" // see Target.Leader; the detail holds the answer
 	ReasonRefused     Reason = "connection refused"
 	ReasonTimeout     Reason = "timeout"
-	ReasonHangs       Reason = "server hangs"             // a timeout for which a review has ruled out overload; see Runner.Review
+	ReasonHangs       Reason = "server accepts nobody"    // it keeps clients waiting and accepts none, so it may also be full
 	ReasonUnreachable Reason = "unreachable"              // no route, or no answer to ARP or neighbor solicitations
 	ReasonProhibited  Reason = "prohibited"               // a rule or route of this host forbids the connection
 	ReasonClosed      Reason = "closed by the server"     // before it answered

@@ -20,15 +20,16 @@ type TCP struct {
 func (s TCP) checker() (Checker, error) {
 	switch {
 	case len(s.Expect) == 0 && len(s.Send) == 0:
-		return checkHandshake, nil
+		return Handshake, nil
 	case len(s.Expect) == 0:
 		return nil, errors.New("send_hex without expect_hex: the reply would be ignored")
 	}
 	return overTCP(s.check), nil
 }
 
-// checkHandshake checks only whether the server accepts a connection; see neverComplete.
-func checkHandshake(ctx context.Context, _ time.Time, t Target) Result {
+// Handshake is the Checker for a TCP without options. It only tests whether the server's host accepts a connection,
+// and the server program never sees it.
+func Handshake(ctx context.Context, _ time.Time, t Target) Result {
 	conn, err := connect(ctx, "tcp", t, closeOption(t, neverComplete))
 	if err != nil {
 		return connectResult(err)

@@ -121,7 +121,7 @@ func TestChecksLeaveNothingBehind(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		checkHandshake(ctx, time.Now(), Target{Address: address})
+		Handshake(ctx, time.Now(), Target{Address: address})
 	}
 	// The server's end of the last connection may still be open.
 	if now := countDescriptors(t); now > open+1 {

@@ -43,7 +43,7 @@ func checkOnce(t *testing.T, address netip.AddrPort, timeout time.Duration) (Res
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	begun := time.Now()
-	result := checkHandshake(ctx, time.Now(), Target{Address: address})
+	result := Handshake(ctx, time.Now(), Target{Address: address})
 	return result, time.Since(begun)
 }
 

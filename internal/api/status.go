@@ -532,6 +532,8 @@ type TrackerStatus struct {
 	Leader bool `json:"leader,omitempty"`
 	// Follows is set if the tracker is down only because this node is not the leader. That is no problem.
 	Follows bool `json:"follows,omitempty"`
+	// CausedBy names the tracker that shows the same dead proxy, if this one has nothing to add. The text leaves it out.
+	CausedBy string `json:"caused_by,omitempty"`
 }
 
 // FollowsLeader reports whether one of the trackers of a virtual router has leader = true.

@@ -41,6 +41,8 @@ type Tracker struct {
 	Leader bool
 	// Polled is true if a process tracker has the setting every, and so only looks for its process at that interval.
 	Polled bool
+	// OfProxy is true if the tracker is one of those that the proxy setting stands for.
+	OfProxy bool
 	// UpDelay and DownDelay debounce an interface, 0..255s.
 	UpDelay, DownDelay time.Duration
 	// Check is nil for interfaces and services. Its Type is defined in package healthcheck or in package track.
@@ -172,7 +174,8 @@ func (t Tracker) checksServer() bool { return t.Kind == TrackCheck && t.OfServer
 // port. That is expected to succeed on every node. Any other tracker may be down on purpose, such as on the replica of
 // a database, or on a node that a file drains.
 func (t Tracker) OnlyFindsServer() bool {
-	return t.Kind == TrackProcess || (t.Kind == TrackCheck && t.Check.Type == "tcp" && t.Check.Options == "")
+	onlyConnects := t.Kind == TrackCheck && t.Check.Type == "tcp" && t.Check.Options == ""
+	return t.Kind == TrackProcess || onlyConnects || t.OfProxy
 }
 
 // KnowsServers reports whether a [[vrrp]] block has a check or a service that shows whether its clients are served. A

@@ -7,6 +7,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
+	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -43,6 +44,9 @@ func (e *examination) publishedPorts() {
 
 // onlyConnects reports whether a check passes as soon as its connection is accepted.
 func onlyConnects(c *config.Check) bool {
+	if c.Type == track.TypePort {
+		return c.Options == track.Encode(track.Port{Probe: false})
+	}
 	var options healthcheck.TCP
 	return c.Type == "tcp" && c.Options.Decode(&options) == nil && len(options.Expect) == 0
 }

@@ -60,7 +60,8 @@ func tryTrackers(ctx context.Context, cfg *config.Config, wanted func(config.Tra
 	}
 
 	runner := healthcheck.NewRunner(nil, slog.New(slog.DiscardHandler))
-	runner.Extend(track.Types())
+	servers := track.Servers{Publishes: facts.IsPublished}
+	runner.Extend(servers.Types())
 	var failed []failedTracker
 	// An interrupted trial is inconclusive.
 	_ = runner.Once(ctx, targets, func(t healthcheck.Target, r healthcheck.Result, _ time.Duration) {

@@ -11,23 +11,25 @@ const (
 	TypeProcess   = "process"
 	TypeNeighbour = "arp"
 	TypeNumber    = "number"
+	TypePort      = "port"
 )
 
 // Types returns the constructors of this package's checkers, for healthcheck.Runner.Extend.
-func Types() map[string]func(healthcheck.Options) (healthcheck.Checker, error) {
+func (s *Servers) Types() map[string]func(healthcheck.Options) (healthcheck.Checker, error) {
 	return map[string]func(healthcheck.Options) (healthcheck.Checker, error){
-		TypeProcess:   build[Process],
-		TypeNeighbour: build[Neighbour],
-		TypeNumber:    build[Number],
+		TypeProcess:   s.build[Process],
+		TypeNeighbour: s.build[Neighbour],
+		TypeNumber:    s.build[Number],
+		TypePort:      s.build[Port],
 	}
 }
 
 // spec is implemented by the options of each type.
 type spec interface {
-	checker() (healthcheck.Checker, error)
+	checker(*Servers) (healthcheck.Checker, error)
 }
 
-// Encode encodes a Process, Neighbour or Number.
+// Encode encodes a Process, Port, Neighbour or Number.
 func Encode(s spec) healthcheck.Options {
 	text, err := json.Marshal(s)
 	if err != nil {
@@ -36,12 +38,12 @@ func Encode(s spec) healthcheck.Options {
 	return healthcheck.Options(text)
 }
 
-func build[S spec](o healthcheck.Options) (healthcheck.Checker, error) {
-	var s S
-	if err := o.Decode(&s); err != nil {
+func (s *Servers) build[S spec](o healthcheck.Options) (healthcheck.Checker, error) {
+	var options S
+	if err := o.Decode(&options); err != nil {
 		return nil, err
 	}
-	return s.checker()
+	return options.checker(s)
 }
 
 // inconclusive is the result of a check that could not run.

@@ -16,7 +16,7 @@ import (
 // runCheck makes one check of a type.
 func runCheck(t *testing.T, kind string, o healthcheck.Options) healthcheck.Result {
 	t.Helper()
-	newChecker := Types()[kind]
+	newChecker := new(Servers).Types()[kind]
 	check, err := newChecker(o)
 	if err != nil {
 		t.Fatal(err)
@@ -152,7 +152,7 @@ func TestProcess(t *testing.T) {
 	if got.Outcome != healthcheck.Fail || got.Detail != "0 of 1; "+OnlyContainer {
 		t.Errorf("in a container: %+v, want the reason", got)
 	}
-	check, _ := Process{Name: "x", Root: root}.checker()
+	check, _ := Process{Name: "x", Root: root}.checker(nil)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	if got := check(ended, time.Now(), healthcheck.Target{}); got.Outcome != healthcheck.Inconclusive {
@@ -167,7 +167,7 @@ func TestOptionsThatCannotBe(t *testing.T) {
 		TypeNeighbour: {"", "{}"},
 	}
 	for kind, options := range tests {
-		newChecker := Types()[kind]
+		newChecker := new(Servers).Types()[kind]
 		for _, o := range options {
 			if _, err := newChecker(o); err == nil {
 				t.Errorf("%s accepts %q", kind, o)

@@ -68,7 +68,7 @@ func (g gateway) changeAddresses(change func(netlink.Link, *netlink.Addr) error)
 
 // Even if a busy machine makes the check too late, the reason is the missing interface.
 func TestAMissingInterfaceIsTheReasonOfALateCheck(t *testing.T) {
-	check, err := Neighbour{Interface: "none"}.checker()
+	check, err := Neighbour{Interface: "none"}.checker(nil)
 	must(t, err)
 	late, cancel := context.WithDeadline(t.Context(), time.Now())
 	defer cancel()
@@ -105,7 +105,7 @@ func TestGatewayIsFollowed(t *testing.T) {
 	verdicts := make(chan healthcheck.Verdict, 1000)
 	collect := func(v healthcheck.Verdict) { verdicts <- v }
 	runner := healthcheck.NewRunner(collect, slog.New(slog.DiscardHandler))
-	runner.Extend(Types())
+	runner.Extend(new(Servers).Types())
 	runner.Set(targets, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)

@@ -99,7 +99,7 @@ func (r *LackRecord) Deadline() (time.Time, bool) { return r.debounce.Deadline()
 
 // WithLack returns the priority of a router whose host lacks something.
 func (p EffectivePriority) WithLack(what string) EffectivePriority {
-	p.Faulty = true
+	p.Faulty, p.MayServe = true, false
 	if p.Eligible {
 		p.Priority = LastResort
 		p.LastResort = true

@@ -19,7 +19,7 @@ type Neighbour struct {
 	Interface string `json:"interface"`
 }
 
-func (n Neighbour) checker() (healthcheck.Checker, error) {
+func (n Neighbour) checker(*Servers) (healthcheck.Checker, error) {
 	if n.Interface == "" {
 		return nil, errors.New("interface: is missing")
 	}

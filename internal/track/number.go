@@ -28,7 +28,7 @@ type Number struct {
 // numberLimit is the maximum size of the file.
 const numberLimit = 64
 
-func (n Number) checker() (healthcheck.Checker, error) {
+func (n Number) checker(*Servers) (healthcheck.Checker, error) {
 	if !filepath.IsAbs(n.Path) || strings.ContainsRune(n.Path, 0) {
 		return nil, fmt.Errorf("path %q: not an absolute path", n.Path)
 	}

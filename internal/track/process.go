@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -40,6 +41,9 @@ type Process struct {
 	Arguments string `json:"arguments,omitempty"`
 	// AtLeast is the minimum number of processes; 0 means 1.
 	AtLeast int `json:"at_least,omitempty"`
+	// Ports lists the TCP ports on which the program listens at the address Loopback, if we know them.
+	Ports    []uint16   `json:"ports,omitempty"`
+	Loopback netip.Addr `json:"loopback,omitzero"`
 	// Root replaces /proc in tests.
 	Root string `json:"root,omitempty"`
 }
@@ -49,7 +53,7 @@ const procRoot = "/proc"
 // commLimit is the length to which the kernel cuts a name.
 const commLimit = 15
 
-func (p Process) checker() (healthcheck.Checker, error) {
+func (p Process) checker(*Servers) (healthcheck.Checker, error) {
 	if p.Name == "" || strings.ContainsAny(p.Name, "/\x00") {
 		return nil, fmt.Errorf("process %q: not the name of a program", p.Name)
 	}
@@ -62,7 +66,8 @@ func (p Process) checker() (healthcheck.Checker, error) {
 // processCheck searches all processes only if one of those that it has found does not match any more.
 type processCheck struct {
 	Process
-	found atomic.Pointer[processes] // nil unless the last check passed
+	found     atomic.Pointer[processes] // nil unless the last check passed
+	strangers atomic.Pointer[strangers] // set by the first check
 }
 
 // processes holds the IDs of the AtLeast processes that a check has found. It's a healthcheck.Watch.
@@ -87,13 +92,19 @@ func (p *processes) Wait(ctx context.Context) error {
 	return <-ended
 }
 
-func (p *processCheck) check(ctx context.Context, _ time.Time, _ healthcheck.Target) healthcheck.Result {
+func (p *processCheck) check(ctx context.Context, now time.Time, _ healthcheck.Target) healthcheck.Result {
 	found := p.found.Load()
 	if found != nil && !slices.ContainsFunc(found.pids, func(pid int) bool { return !p.matches(pid) }) {
+		p.surveyIfDue(ctx, now, found)
 		return p.running(found)
 	}
-	// Clients are waiting while we look for a successor, and most of a server's processes are kernel threads.
-	pids, err := p.search(ctx, found != nil && found.inSession)
+	var pids []int
+	var err error
+	if found == nil {
+		pids, err = p.searchAll(ctx, now)
+	} else {
+		pids, err = p.searchSuccessors(ctx, found)
+	}
 	if err != nil {
 		return inconclusive(err)
 	}
@@ -125,11 +136,11 @@ func (p Process) running(found *processes) healthcheck.Result {
 }
 
 // search returns the IDs of up to AtLeast matching processes. It prefers the oldest, which are the least likely to be a
-// server's short-lived children. If inSession is true, it skips the processes that belong to no session.
+// server's short-lived children. It passes each process to skips first, and to misses if it doesn't match.
 //
 // A check often runs because a reload has just ended a process, and its successor may be turning into a daemon: the one
 // in our list forks and exits before we look at it. So if there are too few, search looks at any newer processes too.
-func (p Process) search(ctx context.Context, inSession bool) (found []int, err error) {
+func (p Process) search(ctx context.Context, skips func(pid int) bool, misses func(pid int)) (found []int, err error) {
 	const passes = 3 // a daemon may fork twice
 	seen := make(map[string]bool)
 	started := make(map[int]uint64)
@@ -151,11 +162,13 @@ func (p Process) search(ctx context.Context, inSession bool) (found []int, err e
 			if ctx.Err() != nil {
 				return nil, errors.New("the list of processes could not be read in time")
 			}
-			if inSession && pidfd.LacksSession(pid) {
+			if skips(pid) {
 				continue
 			}
 			if at, matches := p.startOfMatch(pid); matches {
 				started[pid] = at
+			} else {
+				misses(pid)
 			}
 		}
 	}

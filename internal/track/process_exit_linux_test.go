@@ -39,7 +39,7 @@ func TestExitIsNoticedWithoutPolling(t *testing.T) {
 	p, all := sleepers(t, 3, 2)
 	var latest atomic.Pointer[healthcheck.Verdict]
 	runner := healthcheck.NewRunner(func(v healthcheck.Verdict) { latest.Store(&v) }, nil)
-	runner.Extend(Types())
+	runner.Extend(new(Servers).Types())
 	runner.Set([]healthcheck.Target{{
 		ID: "sleep", Type: TypeProcess, Options: Encode(p), Address: netip.MustParseAddrPort("127.0.0.1:1"),
 		Every: 1000 * time.Hour, Timeout: testenv.Patience, Rise: 1, Fall: 1,
@@ -80,7 +80,7 @@ func TestOldestProcessIsTheOneToWatch(t *testing.T) {
 		stat := fmt.Sprintf("%d (smtpd) S%s %d 0", pid, strings.Repeat(" 0", 18), started)
 		testenv.Must(t, os.WriteFile(filepath.Join(root, fmt.Sprint(pid), "stat"), []byte(stat), 0o644))
 	}
-	found, err := Process{Name: "smtpd", AtLeast: 1, Root: root}.search(t.Context(), false /* inSession */)
+	found, err := Process{Name: "smtpd", AtLeast: 1, Root: root}.search(t.Context(), func(int) bool { return false }, func(int) {})
 	if err != nil || len(found) != 1 || found[0] != 30 {
 		t.Errorf("got %v, %v, want process 30", found, err)
 	}
@@ -94,7 +94,7 @@ func TestProcessThatTurnsIntoADaemonIsFound(t *testing.T) {
 	testenv.Must(t, errors.Join(os.Remove(comm), unix.Mkfifo(comm, 0o600)))
 	found := make(chan []int)
 	go func() {
-		pids, _ := Process{Name: "haproxy", AtLeast: 1, Root: root}.search(t.Context(), false /* inSession */)
+		pids, _ := Process{Name: "haproxy", AtLeast: 1, Root: root}.search(t.Context(), func(int) bool { return false }, func(int) {})
 		found <- pids
 	}()
 	reading, err := os.OpenFile(comm, os.O_WRONLY, 0)
@@ -112,6 +112,7 @@ func TestKernelThreadsAreOnlySkippedForASuccessor(t *testing.T) {
 	p := Process{Name: name, AtLeast: 1, Root: procRoot}
 	testenv.Kernel(t, "kthreads", "threads that are visible from here", p.matches(pid))
 	c := &processCheck{Process: p}
+	c.strangers.Store(new(strangers))
 	c.found.Store(&processes{pids: []int{os.Getpid()}, inSession: true}) // doesn't match, as if it had exited
 	for _, want := range []healthcheck.Outcome{healthcheck.Fail, healthcheck.Pass} {
 		if got := c.check(t.Context(), time.Time{}, healthcheck.Target{}); got.Outcome != want {

@@ -29,7 +29,7 @@ func fakeProcess(tb testing.TB, root string, pid int, name string) {
 
 func TestProcessIsSearchedOnlyAfterAChange(t *testing.T) {
 	root := t.TempDir()
-	check, err := Process{Name: "haproxy", Root: root}.checker()
+	check, err := Process{Name: "haproxy", Root: root}.checker(nil)
 	testenv.Must(t, err)
 	expectDetail := func(ctx context.Context, detail string) {
 		t.Helper()
@@ -58,7 +58,7 @@ func BenchmarkProcess(b *testing.B) {
 		fakeProcess(b, root, others+1, "running")
 		for _, name := range []string{"running", "missing"} {
 			b.Run(name+" among "+strconv.Itoa(others), func(b *testing.B) {
-				check, err := Process{Name: name, Root: root}.checker()
+				check, err := Process{Name: name, Root: root}.checker(nil)
 				testenv.Must(b, err)
 				for b.Loop() {
 					check(b.Context(), time.Time{}, healthcheck.Target{})

@@ -1,5 +1,5 @@
 // Package track derives the priority and eligibility of a virtual router from its trackers. It also debounces links,
-// and implements the checks of a process, a neighbor and a number in a file.
+// and implements the checks of a process, a port, a neighbor and a number in a file.
 //
 // It observes nothing itself: the director passes in the states of links, pools and health checks, and the checker
 // process runs this package's checks.
@@ -73,6 +73,9 @@ type Factor struct {
 	// Port is the port that a check of a server on this host goes to. OnlyConnects is true if it needs no answer.
 	Port         uint16
 	OnlyConnects bool
+	// Hangs is true if the tracker is down because the server accepts none of its waiting clients. Recovering is true if
+	// the server has passed a check since, but not yet enough of them.
+	Hangs, Recovering bool
 	// Misdirected is true if the server listens for clients, but not where the tracker asks.
 	Misdirected bool
 	// NotLeader is true if the tracker is down only because another node is the leader, or none is. That is no fault.
@@ -150,6 +153,9 @@ type EffectivePriority struct {
 	LastResort bool
 	// Faulty is true if a tracker shows that something is broken, whatever its weight, or if the host has a Lack.
 	Faulty bool
+	// MayServe is true if the node is Faulty, but only because of a server that accepts no new clients. That server may
+	// just be full, and still be serving the connections that it has.
+	MayServe bool
 	// DownTrackers names the trackers that show a fault, and SlowTrackers those that would with their configured
 	// timeout.
 	DownTrackers, SlowTrackers hindrance.Names
@@ -162,6 +168,9 @@ type EffectivePriority struct {
 	// DownServers names the servers of this host that do not answer, if trackers watch them.
 	DownServers hindrance.Hindrance
 }
+
+// IsBroken reports whether the node has a fault that its open connections are unlikely to survive.
+func (p EffectivePriority) IsBroken() bool { return p.Faulty && !p.MayServe }
 
 // Condition sums the trackers up, for the other nodes.
 func (p EffectivePriority) Condition() peermsg.Condition {
@@ -257,6 +266,8 @@ func Effective(base uint8, factors []Factor, before EffectivePriority, late bool
 
 	p.Waiting = p.Waiting && !slices.ContainsFunc(factors, Factor.Fails)
 	p.Faulty = slices.ContainsFunc(factors, Factor.faulty)
+	isBroken := func(f Factor) bool { return f.faulty() && !f.Hangs && !f.Recovering }
+	p.MayServe = p.Faulty && !slices.ContainsFunc(factors, isBroken)
 	p.DownTrackers = hindrance.NamesOf(namesOf(factors, Factor.faulty)...)
 	p.SlowTrackers = hindrance.NamesOf(namesOf(factors, func(f Factor) bool { return f.Slow })...)
 	p.Unsure = slices.ContainsFunc(factors, Factor.unsure)
@@ -293,9 +304,15 @@ func serversDown(factors []Factor) hindrance.Hindrance {
 	down := func(f Factor) bool { return f.Server && f.faulty() }
 	wasUp := func(f Factor) bool { return down(f) && !f.NeverUp }
 	names := causesOf(factors, down)
+	var hung []string
+	for _, f := range slicesx.Filter(factors, func(f Factor) bool { return down(f) && f.Hangs }) {
+		hung = slicesx.Include(hung, fmt.Sprintf("%d/tcp", f.Port))
+	}
 	switch {
 	case len(names) == 0:
 		return hindrance.Hindrance{}
+	case !slices.ContainsFunc(factors, func(f Factor) bool { return down(f) && !f.Hangs }):
+		return hindrance.Of(hindrance.Hangs, hung...)
 	case slices.ContainsFunc(factors, wasUp):
 		return hindrance.Of(hindrance.ServerDown, names...)
 	}
@@ -330,6 +347,9 @@ func namesOf(factors []Factor, matches func(Factor) bool) (names []string) {
 
 // clause describes a tracker that keeps its node from being master.
 func (f Factor) clause() string {
+	if f.Status == Down && f.Hangs {
+		return fmt.Sprintf("the server on port %d accepts nobody", f.Port)
+	}
 	if f.Status == Down && !f.Misdirected {
 		return f.Name + " is down"
 	}

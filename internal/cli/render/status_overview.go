@@ -231,6 +231,9 @@ func unitAndTrackerTables(s api.Status, showNames bool, p Paint) string {
 		repeated := inGroup && counted[group]
 		counted[group] = counted[group] || len(r.Trackers) > 0
 		for _, t := range r.Trackers {
+			if t.CausedBy != "" {
+				continue
+			}
 			healthy := t.State == api.HealthUp && !t.Warning
 			if healthy && len(s.Routers) > maxListed {
 				if !repeated {

@@ -210,6 +210,8 @@ func TestRoutesAndRulesKeepTheirFormInChanges(t *testing.T) {
 func TestNoDifferenceIsLeftOut(t *testing.T) {
 	// These fields are derived from others, or have no effect in this file.
 	idle := []string{
+		"VRRP.ForProxy", "VRRP.Track.OfProxy", // they follow from Proxy
+
 		"VRRP.LeaderStays", "VRRP.Group", "VRRP.Priority", "VRRP.Attributes",
 		"Services.VRRP", "Services.Single", "Services.Marked", "Services.Real.Redirects", "Services.Attributes.Tunnel",
 		"VRRP.Track.UpDelay", "VRRP.Track.DownDelay", "VRRP.Track.Address", "VRRP.Track.Check.Type",

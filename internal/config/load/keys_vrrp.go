@@ -264,6 +264,12 @@ var vrrpKeys = newSection("[[vrrp]]",
 		value: valueOf(func(v *config.VRRP) any { return garpKeys.canonical(&v.GARP) }),
 	},
 	key{
+		name:   "proxy",
+		kind:   custom("[vrrp.proxy]"),
+		traits: omitEmpty | addedLater,
+		value:  valueOf(func(v *config.VRRP) any { return canonicalProxy(v.Proxy) }),
+	},
+	key{
 		name:   "track",
 		kind:   custom("[[vrrp.track]]"),
 		traits: omitEmpty | sensitive,
@@ -302,7 +308,7 @@ var vrrpKeys = newSection("[[vrrp]]",
 			"connections go to the new master, so that planned work doesn't cut off clients (see " +
 			"docs/connections.md). The nodes must be on the same Ethernet segment, and you can't combine it with " +
 			"`units`, `move` or a `leader` tracker. Stopping haldir or rebooting shortens it to a minute. " +
-			"Default: `\"30s\"` for a plain LVS pair (see docs/reference/linger.md), otherwise `\"0s\"`, " +
+			"Default: `\"30s\"` with `proxy` and for a plain LVS pair (see docs/reference/linger.md), otherwise `\"0s\"`, " +
 			"which turns it off.",
 	},
 	key{

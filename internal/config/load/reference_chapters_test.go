@@ -46,6 +46,12 @@ func chapters() []chapter {
 				"one thing, which you choose with `check`, `process`, `interface`, `script`, `file`, `gateway` or " +
 				"`service`. See docs/tracking.md.",
 		},
+		chapterOf(proxyKeys, "A proxy on every node",
+			"[vrrp.proxy] declares that every node runs an interchangeable server, whose clients share no state through "+
+				"it. You usually write it on one line, as in `proxy = "+proxyExample+"`. It adds trackers for the "+
+				"server, and changes these defaults of the block and its sync group: `interval = \"100ms\"`, "+
+				"`linger = \"30s\"`, `max_pause = \"2s\"`, `preempt = false` and `keep_if_all_down = true`. Anything "+
+				"that you set yourself wins, and `haldir check` shows the result. See docs/tracking.md."),
 		chapterOf(garpKeys, "Gratuitous ARP",
 			"A new master announces its VIPs so that other hosts start sending traffic to it. It uses gratuitous "+
 				"ARP for IPv4 and unsolicited neighbor advertisements for IPv6, and [vrrp.garp] controls the timing "+

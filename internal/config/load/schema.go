@@ -187,6 +187,7 @@ func sections() []*section {
 	return []*section{
 		nodeKeys,
 		vrrpKeys,
+		proxyKeys,
 		garpKeys,
 		moveKeys,
 		vrrpNotifyKeys,

@@ -210,27 +210,36 @@ func (l *loader) decodeTrackFile(t *table, b *trackBlock) {
 	b.Check = decodeTrackCheck(t, kind, options, checkTimes{every: time.Second, rise: 1, fall: 1})
 }
 
-func (l *loader) decodeTrackProcess(t *table, b *trackBlock) {
-	const legal = "the name of a program, without its path"
-	name := t.str("process", legal)
-	arguments := t.str("arguments", "words of the command line, separated by single spaces")
-	atLeast := t.number("at_least", 1, 100000)
-	malformed := name.value == "" || strings.ContainsAny(name.value, "/\x00")
-	if name.good && malformed {
-		prob := problem{message: "not the name of a program", legal: legal}
+const processLegal = "the name of a program, without its path"
+
+// processName reads the setting process, and reports what can't be the name of one.
+func (t *table) processName() field[string] {
+	name := t.str("process", processLegal)
+	if !name.good {
+		return name
+	}
+	if name.value == "" || strings.ContainsAny(name.value, "/\x00") {
+		prob := problem{message: "not the name of a program", legal: processLegal}
 		if base := filepath.Base(name.value); isName(base) {
 			prob.suggestion = strconv.Quote(base)
 		}
 		t.found.add(name.place, prob)
 	}
+	if prob := wrongProcess(name.value); prob.message != "" {
+		t.found.fault(t.atKey("process"), prob)
+	}
+	return name
+}
 
+func (l *loader) decodeTrackProcess(t *table, b *trackBlock) {
+	name := t.processName()
+	arguments := t.str("arguments", "words of the command line, separated by single spaces")
+	atLeast := t.number("at_least", 1, 100000)
 	b.Kind = config.TrackProcess
 	b.Subject = name.value
 	b.subject = name.place
 	program, rest, hasSpace := strings.Cut(name.value, " ")
-	if prob := wrongProcess(name.value); name.good && prob.message != "" {
-		t.found.fault(t.atKey("process"), prob)
-	} else if name.good && hasSpace && !arguments.set {
+	if name.good && hasSpace && !arguments.set && wrongProcess(name.value).message == "" {
 		rest = strings.TrimSpace(rest)
 		t.found.warn(t.atKey("process"), problem{
 			message:    "the name of a program has no spaces",

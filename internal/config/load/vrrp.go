@@ -85,6 +85,7 @@ func (l *loader) decodeVRRP(t *table) *vrrpBlock {
 	}
 
 	b.checkGARP()
+	b.Proxy = l.decodeProxy(t)
 	b.track = l.decodeTrack(t)
 	b.VRRP.Notify = l.decodeNotify(t, vrrpNotifyKeys, config.NotifyStates())
 	refuseTwice := refuseDuplicates[string]("this unit occurs twice", unitLegal)

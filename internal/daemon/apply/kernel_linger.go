@@ -23,6 +23,8 @@ type LingerHost interface {
 	TryLinger() error
 	// OpenConnections returns the open TCP connections whose local address is one of the given ones.
 	OpenConnections([]netip.Addr) ([]tcpconn.Connection, error)
+	// Flows returns the open TCP sockets whose local address is one of the given ones, with their activity.
+	Flows(context.Context, []netip.Addr) ([]tcpconn.Flow, error)
 	// Listeners returns the addresses and ports on which this host accepts TCP connections.
 	Listeners() ([]netip.AddrPort, error)
 	// Refused returns the lingering VIP and port of each connection from its own programs that this host has just refused.
@@ -80,6 +82,10 @@ func (*Kernel) LacksRoute(c tcpconn.Connection) bool { return tcpconn.LacksRoute
 func (*Kernel) ReceivedSegments(h relay.Hidden) (uint64, error) { return relay.Received(h) }
 
 func (*Kernel) Relayed(r relay.Relay) (relay.Tally, error) { return relay.Relayed(r) }
+
+func (*Kernel) Flows(ctx context.Context, at []netip.Addr) ([]tcpconn.Flow, error) {
+	return tcpconn.Flows(ctx, at)
+}
 
 func (*Kernel) StrandedSockets(at []netip.Addr) ([]tcpconn.Socket, error) {
 	return tcpconn.Stranded(at)

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/systemca"
+	"github.com/haldir-lb/haldir/internal/track"
 )
 
 const (
@@ -54,7 +56,7 @@ func try(ctx context.Context, targets []healthcheck.Target) map[string]healthche
 			cancel()
 		}
 	}
-	runner := newRunner(record, slog.New(slog.DiscardHandler))
+	runner := newRunner(&track.Servers{Publishes: facts.IsPublished}, record, slog.New(slog.DiscardHandler))
 	runner.Review(newOverload().review)
 	runner.Set(targets, nil)
 	_ = runner.Run(systemca.InDaemon(ctx)) // it calls record in this goroutine

@@ -7,13 +7,10 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
-	"github.com/haldir-lb/haldir/internal/daemon/signs"
 	"github.com/haldir-lb/haldir/internal/doctor"
-	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
@@ -23,15 +20,18 @@ import (
 // wait this many times as long as it took to list the connections before we do so again.
 const queueShare = 10
 
+// longWait is how long a client has to wait to be accepted before its server counts as overloaded.
+const longWait = time.Second
+
 // queueWatch notices a server on this host that has stopped accepting its clients' connections. A port check can't,
 // because the kernel completes the handshake. The zero value is ready to use.
 //
-// A server that's slow still moves its accept queue. One that has reached its connection limit doesn't, but it has
-// open connections and attends to them.
+// A server that's slow still moves its accept queue. One that doesn't is an outage for new clients, whether it hangs or
+// has reached its connection limit.
 type queueWatch struct {
 	queues   map[tcpconn.Listener]queue // those that weren't empty in the last inspection
 	nextRead time.Time                  // the earliest time to list the connections again
-	// overloaded lists the ports whose servers keep clients waiting but don't hang.
+	// overloaded lists the ports whose servers keep clients waiting, but still accept them.
 	overloaded []uint16
 	hung       map[string][]string // see doctor.Ports.Hung; by block name
 }
@@ -41,14 +41,14 @@ type queue struct {
 	oldest tcpconn.Connection
 	length int
 	slow   bool // its head has had a long wait
-	// blocks names the blocks whose clients have been seen waiting, and hangs is true if the server has shown that it
-	// hangs. Both last for as long as the queue doesn't move, because the clients that prove them may give up.
+	// blocks names the blocks whose clients have been seen waiting, and hangs is true if the queue hasn't moved since the
+	// inspection before. Both last until it does, because the clients that prove them may give up.
 	blocks []string
 	hangs  bool
 }
 
 // examine returns an entry for each block and port whose clients had to wait to be accepted in this inspection and the
-// last. It's Closed if the server hangs, and Doubtful if it may be at its connection limit. It ignores errors, because
+// last. It's Closed if the server has accepted none of them, and otherwise Doubtful. It ignores errors, because
 // without tcp_diag the trackers are all the evidence there is.
 func (w *queueWatch) examine(ctx context.Context, now time.Time, c *config.Config) []doctor.ClientPort {
 	w.overloaded, w.hung = nil, nil
@@ -65,7 +65,7 @@ func (w *queueWatch) examine(ctx context.Context, now time.Time, c *config.Confi
 	if !slices.ContainsFunc(slices.Collect(maps.Values(loads)), hasLongWait) {
 		w.nextRead = now.Add(queueShare * time.Since(began))
 	}
-	return w.judge(c, queueReading{queues: queues, loads: loads, processes: facts.ListeningProcesses})
+	return w.judge(c, queueReading{queues: queues, loads: loads})
 }
 
 // overload returns an error with a remedy if the last call of examine found a server that can't keep up.
@@ -78,13 +78,12 @@ func (w *queueWatch) overload() error {
 		phrase.Remedy("check whether it has reached a connection limit, such as HAProxy's maxconn"))
 }
 
-func hasLongWait(l *tcpconn.Load) bool { return l.Waited >= signs.LongWait }
+func hasLongWait(l *tcpconn.Load) bool { return l.Waited >= longWait }
 
 // queueReading is one reading of this host's listeners and their connections.
 type queueReading struct {
-	queues    tcpconn.Queues
-	loads     map[tcpconn.Listener]*tcpconn.Load
-	processes func() []facts.Process // only called if a queue is stuck, because it's expensive
+	queues tcpconn.Queues
+	loads  map[tcpconn.Listener]*tcpconn.Load
 }
 
 // judge compares a reading with the queues of the last inspection, remembers it, and returns what examine does.
@@ -93,7 +92,6 @@ func (w *queueWatch) judge(c *config.Config, r queueReading) (all []doctor.Clien
 	w.queues = make(map[tcpconn.Listener]queue)
 	w.hung = make(map[string][]string)
 	var waiting []tcpconn.Listener
-	stuck := make(map[tcpconn.Listener]bool)
 	for l, load := range r.loads {
 		if len(load.Waiting) == 0 {
 			continue
@@ -101,12 +99,11 @@ func (w *queueWatch) judge(c *config.Config, r queueReading) (all []doctor.Clien
 		q := queue{oldest: load.Oldest, length: r.queues[l], slow: hasLongWait(load)}
 		q.blocks = waitingBlocks(c, l.Port, load)
 		old := before[l]
-		stuck[l] = (load.Queued[old.oldest] || old.hangs) && old.length <= q.length
-		if stuck[l] {
+		q.hangs = (load.Queued[old.oldest] || old.hangs) && old.length <= q.length
+		if q.hangs {
 			q.blocks = slicesx.Include(q.blocks, old.blocks...)
-			q.hangs = old.hangs
 		}
-		if len(q.blocks) > 0 && (stuck[l] || (old.slow && q.slow)) {
+		if len(q.blocks) > 0 && (q.hangs || (old.slow && q.slow)) {
 			waiting = append(waiting, l)
 		}
 		w.queues[l] = q
@@ -122,25 +119,34 @@ func (w *queueWatch) judge(c *config.Config, r queueReading) (all []doctor.Clien
 	slices.SortFunc(waiting, func(a, b tcpconn.Listener) int {
 		return cmp.Or(cmp.Compare(a.Port, b.Port), a.Addr.Compare(b.Addr))
 	})
-	processes := sync.OnceValue(r.processes)
 	for _, l := range waiting {
 		q := w.queues[l]
-		if stuck[l] {
-			s := signs.Of(l, r.loads, processes(), inspectEvery)
-			q.hangs = s.Hangs() || (q.hangs && !s.Works)
-			w.queues[l] = q
-		}
 		if !q.hangs {
 			w.overloaded = slicesx.Include(w.overloaded, l.Port)
 		}
 		for _, block := range q.blocks {
 			all = append(all, describeQueue(block, l.Port, q.hangs))
-			if q.hangs {
+			if q.hangs && r.mayMove(c, block) {
 				w.hung[block] = slicesx.Include(w.hung[block], doctor.PortName(l.Port, "tcp"))
 			}
 		}
 	}
 	return all
+}
+
+// mayMove reports whether a block's VIPs can leave a server that accepts nobody. It may only be full, so that takes a
+// linger unless there are no connections to lose.
+func (r queueReading) mayMove(c *config.Config, block string) bool {
+	lingers := func(v config.VRRP) bool { return v.Name == block && v.Linger > 0 }
+	if slices.ContainsFunc(c.VRRP, lingers) {
+		return true
+	}
+	for l, load := range r.loads {
+		if load.Accepted > 0 && !doctor.IsAdministrative(c, l.Port) {
+			return false
+		}
+	}
+	return true
 }
 
 // waitingBlocks returns the names of the blocks that have clients in the accept queue of a port. It leaves out blocks
@@ -168,6 +174,6 @@ func describeQueue(block string, port uint16, hangs bool) doctor.ClientPort {
 		Router: block,
 		State:  doctor.Closed,
 		What:   fmt.Sprintf("the server on port %d has stopped accepting connections", port),
-		Remedy: fmt.Sprintf("restart the server on port %d, which seems to hang", port),
+		Remedy: fmt.Sprintf("check whether the server on port %d has reached a connection limit, and restart it if it hangs", port),
 	}
 }

@@ -4,13 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/doctor"
-	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
@@ -33,8 +31,8 @@ func (d *database) accept(port uint16) net.Conn {
 
 // inspectQueues judges the kernel's accept queues as if nothing had happened for the given time, and returns the states
 // of the stuck ones.
-func (d *database) inspectQueues(idle time.Duration, processes ...facts.Process) (states []doctor.ClientPortState) {
-	r := queueReading{processes: func() []facts.Process { return processes }}
+func (d *database) inspectQueues(idle time.Duration) (states []doctor.ClientPortState) {
+	var r queueReading
 	d.node.Do(d, func() {
 		var err error
 		r.queues, err = tcpconn.ReadQueues(d.Context())
@@ -45,32 +43,19 @@ func (d *database) inspectQueues(idle time.Duration, processes ...facts.Process)
 	d.inspector.queues.overloaded = nil
 	for _, load := range r.loads {
 		load.Waited += idle
-		if load.Accepted > 0 {
-			load.Idle += idle
-		}
-		if load.Unread > 0 {
-			load.Unread += idle
-		}
 	}
 	c, _ := tracking("tcp", "", 8404)
 	c.Services = nil
+	c.VRRP[0].Linger = d.linger
 	for _, p := range d.inspector.queues.judge(c, r) {
 		states = append(states, p.State)
 	}
 	return states
 }
 
-func process(stopped bool, ports ...uint16) (p facts.Process) {
-	for _, port := range ports {
-		p.Listens = append(p.Listens, netip.AddrPortFrom(netip.IPv6Unspecified(), port))
-	}
-	p.Stopped = stopped
-	return p
-}
-
-func TestAcceptQueuesTellAHungServerFromABusyOne(t *testing.T) {
+func TestServerThatAcceptsNobodyIsAnOutage(t *testing.T) {
 	const vip = "192.0.2.100"
-	hangs, unclear := []doctor.ClientPortState{doctor.Closed}, []doctor.ClientPortState{doctor.Doubtful}
+	hangs := []doctor.ClientPortState{doctor.Closed}
 	// atLimit leaves one connection open on a port, and a client waiting on port 80.
 	atLimit := func(port uint16) func(*database) {
 		return func(d *database) {
@@ -81,7 +66,6 @@ func TestAcceptQueuesTellAHungServerFromABusyOne(t *testing.T) {
 	}
 	tests := map[string]struct {
 		before, between func(*database)
-		processes       []facts.Process
 		want            []doctor.ClientPortState
 	}{
 		"an idle site":               {},
@@ -101,12 +85,8 @@ func TestAcceptQueuesTellAHungServerFromABusyOne(t *testing.T) {
 			before:  func(d *database) { d.dial(vip + ":80"); d.dial(vip + ":80") },
 			between: func(d *database) { _ = d.accept(80).Close() },
 		},
-		"at its limit": {before: atLimit(80), want: unclear},
-		"at a limit for all ports": {
-			before: atLimit(5432), processes: []facts.Process{process(false, 80, 5432)}, want: unclear,
-		},
-		"next to a busy one": {before: atLimit(5432), processes: []facts.Process{process(false, 80)}, want: hangs},
-		"stopped while idle": {before: atLimit(80), processes: []facts.Process{process(true, 80)}, want: hangs},
+		"at its limit":             {before: atLimit(80), want: hangs},
+		"at a limit for all ports": {before: atLimit(5432), want: hangs},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -120,10 +100,10 @@ func TestAcceptQueuesTellAHungServerFromABusyOne(t *testing.T) {
 			if test.between != nil {
 				test.between(d)
 			}
-			if got := d.inspectQueues(inspectEvery, test.processes...); !slices.Equal(got, test.want) {
+			if got := d.inspectQueues(inspectEvery); !slices.Equal(got, test.want) {
 				t.Errorf("the stuck queues are %v, want %v", got, test.want)
 			}
-			if err := d.inspector.queues.overload(); (err != nil) != slices.Equal(test.want, unclear) {
+			if err := d.inspector.queues.overload(); err != nil {
 				t.Errorf("the overload is %v", err)
 			}
 		})
@@ -148,18 +128,21 @@ func TestServerHangsUntilItAcceptsTheClientsThatWereReset(t *testing.T) {
 	}
 }
 
-func TestServerThatLeavesRequestsUnreadHangsUnlessItSendsData(t *testing.T) {
+// A server that accepts nobody may only be full, and a move without a linger would cut all of its clients off.
+func TestServerWithClientsOnlyLosesTheVIPWithALinger(t *testing.T) {
 	d := newDatabase(t)
-	client := d.dial("192.0.2.100:80")
+	d.dial("192.0.2.100:80")
 	d.accept(80)
 	d.dial("192.0.2.100:80")
-	_, err := client.Write([]byte("GET"))
-	testenv.Must(t, err)
-	testenv.Await(t, "the server to count as hung", func() bool {
-		return slices.Contains(d.inspectQueues(inspectEvery), doctor.Closed)
-	})
-	if got := d.inspectQueues(0); slices.Contains(got, doctor.Closed) {
-		t.Error("it still counts as hung just after it was active")
+	d.inspectQueues(0)
+	d.inspectQueues(inspectEvery)
+	if hung := d.inspector.queues.hung; len(hung) > 0 {
+		t.Errorf("without a linger, the hung ports are %v", hung)
+	}
+	d.linger = time.Minute
+	d.inspectQueues(inspectEvery)
+	if len(d.inspector.queues.hung) == 0 {
+		t.Error("with a linger, no port counts as hung")
 	}
 }
 

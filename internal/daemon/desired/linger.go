@@ -21,6 +21,8 @@ type Lingering struct {
 	Hidden []relay.Hidden
 	// Leaving lists the VIPs that this node still holds, but is handing over and expects to hide; see relay.Hidden.
 	Leaving []relay.Hidden
+	// Stuck lists those of the Hidden VIPs whose server accepts no new clients, so that it may hang.
+	Stuck []netip.Addr
 	// Services holds the IPVS services on the Hidden VIPs that stay in the kernel in the meantime.
 	Services map[ipvsctl.ServiceKey]KeptService
 	// Gone lists the VIPs that another node holds, and on which none of this node's connections can continue.
@@ -47,6 +49,7 @@ func (l Lingering) HasRules() bool { return len(l.Relays)+len(l.Hidden)+len(l.Le
 // Equal reports whether two states are equal.
 func (l Lingering) Equal(other Lingering) bool {
 	return slices.Equal(l.Gone, other.Gone) &&
+		slices.Equal(l.Stuck, other.Stuck) &&
 		slices.Equal(l.Lost, other.Lost) &&
 		slices.Equal(l.Failing, other.Failing) &&
 		maps.Equal(l.Services, other.Services) &&

@@ -37,6 +37,11 @@ func repairOf(r eligibility.Router, member eligibility.Member, n eligibility.Nod
 		}
 		return startServers(r, member), true
 	}
+	if member.Lack.Is(hindrance.Hangs) {
+		const advice = "check whether the server on %s has reached a connection limit, such as HAProxy's maxconn, " +
+			"and restart it if it hangs"
+		return fmt.Sprintf(advice, member.Node), true
+	}
 	cause := cmp.Or(member.Lack, member.MissingAddress, member.Ineligible)
 	what := cmp.Or(cause.String(), "it is not taking part in the election")
 	step = fmt.Sprintf("fix the problem on %s: %s%s", member.Node, what, details)

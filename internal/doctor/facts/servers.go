@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/haldir-lb/haldir/internal/util/safetext"
@@ -50,8 +51,27 @@ func PublishedPorts() ([]Server, error) {
 	if len(proxies) == 0 {
 		return nil, nil
 	}
+	// In the sandbox, we may read their command lines but not their descriptors.
+	named := make(map[string]bool)
+	for _, folder := range proxies {
+		line, _ := os.ReadFile(filepath.Join(folder, "cmdline"))
+		_, rest, _ := strings.Cut(string(line), "\x00-host-port\x00")
+		port, _, _ := strings.Cut(rest, "\x00")
+		named[port] = named[port] || strings.Contains(string(line), "\x00-proto\x00tcp\x00")
+	}
 	servers, err := serversOf("tcp", proxies)
+	for i, s := range servers {
+		if named[strconv.Itoa(int(s.At.Port()))] {
+			servers[i].Program = program
+		}
+	}
 	return slicesx.Filter(servers, func(s Server) bool { return s.Program == program }), err
+}
+
+// IsPublished reports whether a port is known to be among the PublishedPorts.
+func IsPublished(port uint16) bool {
+	published, _ := PublishedPorts()
+	return slices.ContainsFunc(published, func(s Server) bool { return s.At.Port() == port })
 }
 
 // serversOf returns the listening sockets of a protocol, sorted by port. It only looks for their owners in the given

@@ -16,6 +16,7 @@ const (
 	socketRetransmitsAt = 3
 	socketIDAt          = 4
 	socketQueueAt       = 56
+	socketUnackedAt     = 60
 	socketInodeAt       = 68
 	socketSize          = 72
 
@@ -28,10 +29,12 @@ const (
 
 // The layout of struct tcp_info, as far as Linux 4.6 has it.
 const (
-	lastSentAt     = 44
-	lastReceivedAt = 52
-	dataSegmentsAt = 152
-	infoSize       = 160
+	lastSentAt      = 44
+	lastReceivedAt  = 52
+	bytesAckedAt    = 120
+	bytesReceivedAt = 128
+	dataSegmentsAt  = 152
+	infoSize        = 160
 )
 
 // infoAttribute is INET_DIAG_INFO, the attribute that holds a socket's struct tcp_info.
@@ -77,6 +80,8 @@ type Activity struct {
 	SinceSent, SinceReceived time.Duration
 	// Received is true if the peer has sent any data.
 	Received bool
+	// Transferred grows whenever the socket's program reads or writes, but not when the kernel merely sends or receives.
+	Transferred uint64
 }
 
 // Request returns the message by which the kernel finds exactly this socket, as for SOCK_DESTROY.
@@ -85,16 +90,23 @@ func (s Socket) Request() []byte { return socketRequest(s.family, 1<<s.State, 0,
 // TCPSockets lists the TCP sockets in some states, and returns what the function keep makes of those that it accepts.
 // The kernel needs the module tcp_diag.
 func TCPSockets[T any](ctx context.Context, states TCPStates, keep func(Socket) (T, bool)) ([]T, error) {
-	return tcpSockets(ctx, states, 0, keep)
+	return tcpSockets(ctx, states, 0, anyPort, keep)
+}
+
+// TCPSocketsAt is like TCPSockets, but has the kernel leave out the sockets with another local port.
+func TCPSocketsAt[T any](ctx context.Context, port uint16, states TCPStates, keep func(Socket) (T, bool)) ([]T, error) {
+	return tcpSockets(ctx, states, 0, port, keep)
 }
 
 // TCPActivity is like TCPSockets, but also reads each socket's Activity, which takes longer.
 func TCPActivity[T any](ctx context.Context, states TCPStates, keep func(Socket) (T, bool)) ([]T, error) {
-	return tcpSockets(ctx, states, 1<<(infoAttribute-1), keep)
+	return tcpSockets(ctx, states, 1<<(infoAttribute-1), anyPort, keep)
 }
 
+const anyPort = 0
+
 func tcpSockets[T any](
-	ctx context.Context, states TCPStates, extensions byte, keep func(Socket) (T, bool),
+	ctx context.Context, states TCPStates, extensions byte, port uint16, keep func(Socket) (T, bool),
 ) ([]T, error) {
 	decode := func(body []byte) (none T, ok bool) {
 		if len(body) < socketSize {
@@ -104,8 +116,9 @@ func tcpSockets[T any](
 	}
 	var all []T
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
-		var anySocket [idSize]byte
-		request := socketRequest(family, states, extensions, anySocket)
+		var id [idSize]byte
+		binary.BigEndian.PutUint16(id[localPortAt:], port)
+		request := socketRequest(family, states, extensions, id)
 		found, err := list(ctx, unix.NETLINK_SOCK_DIAG, unix.SOCK_DIAG_BY_FAMILY, request, decode)
 		if err != nil {
 			return nil, err
@@ -132,7 +145,7 @@ func decodeSocket(body []byte) Socket {
 		Inode:       Uint32(body[socketInodeAt:]),
 		OnlyIPv6:    body[socketStateAt] == unix.BPF_TCP_LISTEN && isOnlyIPv6(body[socketSize:]),
 		Queue:       Uint32(body[socketQueueAt:]),
-		Activity:    decodeActivity(body[socketSize:]),
+		Activity:    decodeActivity(body),
 		Retransmits: body[socketRetransmitsAt],
 		Marked:      body[socketStateAt] == unix.BPF_TCP_SYN_SENT && isMarked(body[socketSize:]),
 		family:      family,
@@ -140,13 +153,16 @@ func decodeSocket(body []byte) Socket {
 	}
 }
 
-// decodeActivity reads the attributes of a socket. It returns the zero value if they have no struct tcp_info.
-func decodeActivity(attributes []byte) Activity {
-	info := Attribute(attributes, infoAttribute)
+// decodeActivity returns the zero value if a socket's message has no struct tcp_info.
+func decodeActivity(body []byte) Activity {
+	info := Attribute(body[socketSize:], infoAttribute)
 	if len(info) < infoSize {
 		return Activity{}
 	}
+	read := binary.NativeEndian.Uint64(info[bytesReceivedAt:]) - uint64(Uint32(body[socketQueueAt:]))
+	written := binary.NativeEndian.Uint64(info[bytesAckedAt:]) + uint64(Uint32(body[socketUnackedAt:]))
 	return Activity{
+		Transferred:   read + written,
 		SinceSent:     time.Duration(Uint32(info[lastSentAt:])) * time.Millisecond,
 		SinceReceived: time.Duration(Uint32(info[lastReceivedAt:])) * time.Millisecond,
 		Received:      Uint32(info[dataSegmentsAt:]) > 0,

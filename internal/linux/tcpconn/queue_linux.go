@@ -2,10 +2,7 @@ package tcpconn
 
 import (
 	"context"
-	"fmt"
-	"math"
 	"net/netip"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -39,7 +36,7 @@ func ReadQueues(ctx context.Context) (Queues, error) {
 		return none, false
 	})
 	if err != nil {
-		return nil, fmt.Errorf("listing TCP sockets (the kernel needs the module tcp_diag): %w", err)
+		return nil, describeListing(err)
 	}
 	return all, nil
 }
@@ -52,24 +49,6 @@ func (q Queues) ListenerOf(local netip.AddrPort) (l Listener, found bool) {
 		_, found = q[l]
 	}
 	return l, found
-}
-
-// FinishesConnections watches a listener for the given time, and reports whether its server has answered and closed a
-// connection meanwhile. It's false if the kernel doesn't tell.
-func (q Queues) FinishesConnections(ctx context.Context, l Listener, within time.Duration) bool {
-	closings, err := nldump.QueueClosings()
-	if err != nil {
-		return false
-	}
-	select {
-	case <-time.After(within):
-	case <-ctx.Done():
-	}
-	closed, _ := closings.End()
-	return slices.ContainsFunc(closed, func(s nldump.Socket) bool {
-		owner, found := q.ListenerOf(s.Local)
-		return found && owner == l && s.Received && s.SinceSent < within
-	})
 }
 
 // Load sums up the connections of one listener.
@@ -85,10 +64,6 @@ type Load struct {
 
 	// Accepted is the number of connections that the server has accepted and not yet closed, except on loopback.
 	Accepted int
-	// Idle is how long ago the server last sent data on one of them, or was done reading what it had received.
-	Idle time.Duration
-	// Unread is the longest time for which data has been waiting for the server to read it.
-	Unread time.Duration
 }
 
 // ReadLoads returns the Load of each listener that has connections. It keeps no accepted socket in memory, because a
@@ -98,14 +73,14 @@ func (q Queues) ReadLoads(ctx context.Context) (map[Listener]*Load, error) {
 	_, err := nldump.TCPActivity(ctx, nldump.Answerable, func(s nldump.Socket) (none struct{}, keep bool) {
 		if l, found := q.ListenerOf(s.Local); found {
 			if all[l] == nil {
-				all[l] = &Load{Queued: make(map[Connection]bool), Waiting: make(map[netip.Addr]bool), Idle: math.MaxInt64}
+				all[l] = &Load{Queued: make(map[Connection]bool), Waiting: make(map[netip.Addr]bool)}
 			}
 			all[l].add(s)
 		}
 		return none, false
 	})
 	if err != nil {
-		return nil, fmt.Errorf("listing TCP sockets (the kernel needs the module tcp_diag): %w", err)
+		return nil, describeListing(err)
 	}
 	return all, nil
 }
@@ -122,15 +97,7 @@ func (l *Load) add(s nldump.Socket) {
 		}
 		return
 	}
-	if s.Local.Addr().IsLoopback() { // a tracker's own connection says nothing about how clients are doing
-		return
-	}
-	l.Accepted++
-	l.Idle = min(l.Idle, s.SinceSent)
-	onlyFIN := s.State == unix.BPF_TCP_CLOSE_WAIT && s.Queue == 1 // a busy server needn't read that
-	if s.Queue == 0 || onlyFIN {
-		l.Idle = min(l.Idle, s.SinceReceived)
-	} else {
-		l.Unread = max(l.Unread, s.SinceReceived)
+	if !s.Local.Addr().IsLoopback() { // a tracker's own connection isn't a client
+		l.Accepted++
 	}
 }

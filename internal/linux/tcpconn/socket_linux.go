@@ -32,7 +32,7 @@ func readSockets(wanted map[netip.Addr]bool, withActivity bool) ([]Socket, error
 		return Socket{Connection: c, Closed: closed, Awaited: awaited(s), Request: s.Request()}, true
 	})
 	if err != nil {
-		return nil, fmt.Errorf("listing TCP sockets (the kernel needs the module tcp_diag): %w", err)
+		return nil, describeListing(err)
 	}
 	return all, nil
 }

@@ -69,6 +69,8 @@ func (*Host) ReceivedSegments(relay.Hidden) (uint64, error) { return 0, nil }
 
 func (*Host) Relayed(relay.Relay) (relay.Tally, error) { return relay.Tally{}, nil }
 
+func (*Host) Flows(context.Context, []netip.Addr) ([]tcpconn.Flow, error) { return nil, nil }
+
 func (h *Host) StrandedSockets(at []netip.Addr) ([]tcpconn.Socket, error) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
