@@ -30,6 +30,8 @@ type Source struct {
 type Result struct {
 	Text  string
 	Notes []Note
+	// Advice suggests a setting for after the migration. It may be empty.
+	Advice string
 }
 
 // ErrSample is returned for the unchanged sample file of the keepalived package.
@@ -70,7 +72,9 @@ func Import(files fs.FS, sources []Source) (*Result, error) {
 		nodes[0].reportOwnValues(others)
 	}
 	blocks := merge(nodes, others, ns)
-	return finish("keepalived", sources[0].Name, blocks, ns)
+	result, err := finish("keepalived", sources[0].Name, blocks, ns)
+	result.Advice = nodes[0].suggestProxy()
+	return result, err
 }
 
 // parseNodes returns a translator for each node that a file is for.
