@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/haldir-lb/haldir/internal/lab"
 	"github.com/haldir-lb/haldir/internal/lab/guest"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
@@ -31,7 +32,12 @@ has none, it runs in a QEMU VM instead. As root on Debian, haldir installs what 
 needs.`,
 		Example: "  haldir lab demo\n  haldir lab run failover.toml",
 	}
-	cmd.AddCommand(newLabDemo(out), newLabRun(out))
+	cmd.AddCommand(newLabDemo(out), newLabRun(out), &cobra.Command{
+		Use:    lab.ProxyCommand + " SETTINGS",
+		Short:  "A stand-in for a proxy, started by haldir lab demo",
+		Hidden: true,
+		RunE:   func(cmd *cobra.Command, args []string) error { return lab.RunProxy(cmd.Context(), args[0]) },
+	})
 	return cmd
 }
 

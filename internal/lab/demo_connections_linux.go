@@ -39,18 +39,14 @@ func (s Spec) forDemo() Spec {
 		return s.withSync()
 	}
 	s.Lab.MaxPause = s.demoPause() + 500*time.Millisecond
-	if !strings.Contains(s.Lab.Extra, "track") { // a block can only have one list of trackers
-		s.Lab.Extra = s.proxyTracker() + s.Lab.Extra
+	if !s.extraSets("track") && !s.extraSets("proxy") { // otherwise the user decides when the VIP moves
+		s.Lab.Extra = s.proxySetting() + s.Lab.Extra
 	}
 	return s
 }
 
-// proxyTracker returns the setting that moves the VIP if the master's server dies. It continues the [[vrrp]] block.
-func (s Spec) proxyTracker() string {
-	udp, _ := s.Service("udp") // the downloads use the same port
-	return fmt.Sprintf("track = [{ name = \"proxy\", check = { port = %d }, every = %q, fall = %d }]\n",
-		udp.Port, s.Lab.CheckEvery, s.Lab.CheckFall)
-}
+// runsProxies reports whether the nodes' responders are processes that the config watches.
+func (s Spec) runsProxies() bool { return strings.Contains(s.Lab.Extra, s.proxySetting()) }
 
 // withSync returns a cluster with connection sync. It keeps what the extra lines already set.
 func (s Spec) withSync() Spec {

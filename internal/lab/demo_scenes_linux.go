@@ -2,7 +2,6 @@ package lab
 
 import (
 	"fmt"
-	"strings"
 	"time"
 )
 
@@ -50,7 +49,7 @@ func (s Spec) scenes() []scene {
 		return []scene{s.serverDies(), s.serverReturns(), s.masterCrashes()}
 	}
 	scenes := []scene{s.handover(), s.handoverBack(), s.masterPauses(), s.masterCrashes(), s.masterReturns()}
-	if strings.Contains(s.Lab.Extra, s.proxyTracker()) {
+	if s.runsProxies() {
 		scenes = append(scenes, s.proxyDies())
 	}
 	return scenes
@@ -144,8 +143,8 @@ func (s Spec) proxyDies() scene {
 		step:            Step{Do: "close", Node: "d1"},
 		master:          "d2",
 		servers:         s.answering("d2"),
-		timers:          s.RemovalFloor(),
-		whyOutage:       fmt.Sprintf("d1's health check needs up to %s to notice", formatOutage(s.RemovalFloor())),
+		timers:          s.skew(),
+		whyOutage:       "d1 notices the exit immediately, but d2 still has to take over",
 		breaksDownloads: true,
 		whyBroken:       "d1's proxy was serving them",
 		leavesNoBackup:  true,

@@ -27,12 +27,10 @@ func Priority(i int) int { return topPriority - 4*i }
 
 // MasterDown returns the time without adverts after which the first backup takes over: 3 * interval + skew
 // (RFC 9568, section 6.1). A crash of the master right after an advert causes at least this outage.
-func (s Spec) MasterDown() time.Duration {
-	interval := s.Lab.Interval
-	backupPriority := Priority(1)
-	skew := time.Duration(256-backupPriority) * interval / 256
-	return 3*interval + skew
-}
+func (s Spec) MasterDown() time.Duration { return 3*s.Lab.Interval + s.skew() }
+
+// skew returns how long the first backup waits before it replaces a master that has resigned.
+func (s Spec) skew() time.Duration { return time.Duration(256-Priority(1)) * s.Lab.Interval / 256 }
 
 // RemovalFloor returns the maximum time until a failed real server leaves the pool.
 func (s Spec) RemovalFloor() time.Duration {

@@ -12,7 +12,6 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/haldir-lb/haldir/internal/lab/traffic"
 	"github.com/haldir-lb/haldir/internal/linux/nldump"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -31,8 +30,8 @@ type Node struct {
 
 	cluster   *Cluster
 	NS        *Namespace
-	Director  *Program           // the latest "haldir run", which may have ended; nil before the first start
-	responder *traffic.Responder // nil if it does not run
+	Director  *Program             // the latest "haldir run", which may have ended; nil before the first start
+	responder interface{ Close() } // nil if it does not run
 }
 
 // RunDir is the node's --run-dir.

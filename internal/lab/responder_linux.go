@@ -13,13 +13,21 @@ func (n *Node) StartResponder(context.Context) (err error) {
 		return fmt.Errorf("starting the responder of %s: %w", n.Name, ErrRunning)
 	}
 	answering, streaming := n.cluster.Spec.realPorts()
-	n.responder, err = traffic.Serve(traffic.ServerConfig{
+	cfg := traffic.ServerConfig{
 		Name:      n.Name,
 		Namespace: n.NS.Path(),
 		Ports:     answering,
 		Streams:   streaming,
 		IPv6:      n.cluster.Spec.Lab.IPv6,
-	})
+	}
+	if n.cluster.Spec.runsProxies() {
+		n.responder, err = n.startProxy(cfg)
+	} else {
+		n.responder, err = traffic.Serve(cfg)
+	}
+	if err != nil {
+		n.responder = nil
+	}
 	return err
 }
 

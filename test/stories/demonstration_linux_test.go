@@ -38,7 +38,7 @@ func TestDemonstrationOfAPair(t *testing.T) {
 		`Master freezes`+costsRequests+`all 5 downloads kept going`,
 		`Master crashes`+costsRequests+`5 of 5 downloads broke \(expected: .*\n +status: +Not redundant: d2`,
 		`Master returns`+costsNothing,
-		`Proxy dies`+costsRequests+`5 of 5 downloads broke \(expected: .*\n +status: +Not redundant: d2.*proxy is down on d1`,
+		`Proxy dies`+costsRequests+`5 of 5 downloads broke \(expected: .*\n +status: +Not redundant: d2.*proxy-\d+ is down on d1`,
 	)
 }
 
