@@ -18,10 +18,9 @@ write_files:
       router_id = 100
       priority = { web1 = 150, web2 = 100 }
       peers = ["192.0.2.1", "192.0.2.2"]   # list both nodes, since clouds don't support multicast
-      interval = "100ms"
       addresses = ["192.0.2.100/24"]
-      track = [{ check = { port = 80 }, every = "300ms" }]
-      keep_if_all_down = true
+      proxy = { process = "haproxy", ports = [80] }
+      linger = "0s"                        # most cloud networks can't support it
 
 runcmd:
   - curl --fail --silent --show-error --location --retry 5 --output /var/cache/haldir.deb https://packages.example.org/haldir_0.14.0_amd64.deb

@@ -23,15 +23,15 @@ type fault struct {
 	breach          string // a part of its text
 }
 
-// without returns a script that removes the keys which a regular expression matches.
-func without(keys string) string { return "sed -Ei '/^(" + keys + ")/d' /etc/haldir/haldir.toml" }
-
-const noLinger = "sed -i '/^max_pause/d; /^linger/s/30s/0s/' /etc/haldir/haldir.toml"
+// with returns a script that adds a setting to the virtual router.
+func with(setting string) string {
+	return fmt.Sprintf(`grep -qF '%[1]s' %[2]s || sed -i '/^router_id/a %[1]s' %[2]s`, setting, "/etc/haldir/haldir.toml")
+}
 
 var faults = []fault{
-	{"run", noLinger, "failover", judge.Harmless, `after "failover", busy`},
-	{"run", without("max_pause"), "stall", judge.Prompt, "connection reset"},
-	{"run", "sed -i s/100ms/300ms/ /etc/haldir/haldir.toml", "crash", judge.Prompt, "the manual allows 361ms"},
+	{"run", with(`linger = "0s"`), "failover", judge.Harmless, `after "failover", busy`},
+	{"run", with(`max_pause = "0s"`), "stall", judge.Prompt, "connection reset"},
+	{"run", with(`interval = "300ms"`), "crash", judge.Prompt, "the manual allows 361ms"},
 	{"status", "echo OK: web1 serves; exit", "backup-closed", judge.Truthful, "the pair is not redundant"},
 	{"run", "ip route add blackhole 10.9.0.0/24", "reload", judge.Clean, "has blackhole 10.9.0.0/24"},
 	{"maintenance", "exit", "maintenance", judge.Effective, "the address is on [web1], want web2"},

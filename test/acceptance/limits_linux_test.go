@@ -32,7 +32,7 @@ var limits = []limit{
 	},
 	{
 		columns:  "server-hangs",
-		fits:     func(r recipe) bool { return !r.checksAnswers() },
+		fits:     func(r recipe) bool { return !r.findsHangs() },
 		footnote: "A check of the port misses a hang until the backlog is full, so the table fills it.",
 	},
 	{

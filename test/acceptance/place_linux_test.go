@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
 var (
@@ -25,9 +27,14 @@ func cells(t *testing.T, rows []row, columns []column) (places []place) {
 	for _, r := range rows {
 		recipe := r.read(t)
 		for _, c := range columns {
-			if c.fits == nil || c.fits(recipe) {
-				places = append(places, place{recipe: recipe, column: c})
+			if c.fits != nil && !c.fits(recipe) {
+				continue
 			}
+			p := place{recipe: recipe, column: c}
+			if c.old { // the last release doesn't know the proxy setting
+				p.recipe.text = testenv.WithoutProxy(recipe.text)
+			}
+			places = append(places, p)
 		}
 	}
 	return places

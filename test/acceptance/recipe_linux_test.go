@@ -12,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
+	"github.com/haldir-lb/haldir/internal/track"
 )
 
 // recipe is a row as its page stands today.
@@ -100,7 +101,7 @@ func (r recipe) checks() (all []config.Check) {
 func (r recipe) check() config.Check {
 	checks := r.checks()
 	if r.proxies() {
-		if i := slices.IndexFunc(checks, func(c config.Check) bool { return c.Type != "tcp" }); i >= 0 {
+		if i := slices.IndexFunc(checks, sendsRequest); i >= 0 {
 			return checks[i]
 		}
 	}
@@ -114,7 +115,15 @@ func (r recipe) tracksProcess() bool {
 }
 
 // checksAnswers reports whether that check sends a request, and does not only connect.
-func (r recipe) checksAnswers() bool { return r.check().Type != "tcp" }
+func (r recipe) checksAnswers() bool { return sendsRequest(r.check()) }
+
+func sendsRequest(c config.Check) bool { return c.Type != "tcp" && c.Type != track.TypePort }
+
+// declaresProxy reports whether the config has the proxy setting.
+func (r recipe) declaresProxy() bool { return r.router().Proxy != nil }
+
+// findsHangs reports whether the nodes notice a hung server before its backlog is full.
+func (r recipe) findsHangs() bool { return r.checksAnswers() || r.declaresProxy() }
 
 // onlyScript reports whether a script is all that watches the proxy. haldir then knows neither its port, nor what a
 // failure of the script means.

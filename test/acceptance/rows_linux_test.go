@@ -30,6 +30,7 @@ const production = "docs/production.md"
 
 var rows = []row{
 	{name: "quick-start", page: "README.md"},
+	{name: "0.13.0", page: "README.md", file: olderQuickStart},
 	{name: "ufw", page: production, variant: "Proxies", firewall: &ufw},
 	{name: "firewalld", page: production, variant: "Proxies", firewall: &firewalld, dualStack: true},
 	{name: "imported", page: "docs/keepalived.md", file: importedFile},
@@ -64,6 +65,11 @@ func tomlBlock(tb testing.TB, blocks []testenv.Block, containing string) string 
 	}
 	tb.Fatalf("the page has no TOML with %q", containing)
 	return ""
+}
+
+// olderQuickStart returns the quick start's config as haldir init wrote it in 0.13.0, before there was a proxy setting.
+func olderQuickStart(tb testing.TB) string {
+	return testenv.WithoutProxy(tomlBlock(tb, testenv.Blocks(tb, "README.md"), "[[vrrp]]"))
 }
 
 // balancingFile returns what the README's command for LVS writes.

@@ -27,7 +27,7 @@ const (
 // backlog returns how many connections wait for a server. A proxy needs room for a peak. The backlog is short in the
 // slow guest, and if host.hang fills it, because the time for that counts as a part of the outage.
 func (r recipe) backlog() int {
-	filled := r.hangs && !r.checksAnswers()
+	filled := r.hangs && !r.findsHangs()
 	if r.balances() || filled {
 		return 32
 	}
@@ -121,7 +121,7 @@ func (h *host) addHAProxy(application netip.AddrPort) {
 // within a moment.
 func (h *host) hang() {
 	h.server.Suspend()
-	if h.site.checksAnswers() {
+	if h.site.findsHangs() {
 		return
 	}
 	// The clients wait already, and entering the namespace takes longer than a connection.

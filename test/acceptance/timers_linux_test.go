@@ -8,6 +8,7 @@ import (
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/internal/track"
 )
 
 // These times follow the manual. None comes from a function of the product, where a mistake would widen the bound.
@@ -17,6 +18,9 @@ const immediately = time.Nanosecond
 
 // afterClosing is how long a master may keep the VIP once its firewall has closed the clients' port.
 const afterClosing = 15 * time.Second
+
+// afterHanging is how long a proxy that accepts nobody may keep the VIP.
+const afterHanging = 4 * time.Second
 
 // takeover returns how long the backup may take to replace a silent master.
 func (r recipe) takeover() time.Duration {
@@ -49,6 +53,9 @@ func (r recipe) afterDeath() time.Duration {
 
 // afterSilence is like afterDeath for one that does not answer.
 func (r recipe) afterSilence() time.Duration {
+	if r.declaresProxy() && !r.checksAnswers() {
+		return afterHanging
+	}
 	c := r.check()
 	return c.Every + time.Duration(c.Fall-1)*max(everyDoubt(c), c.Timeout) + c.Timeout + r.afterVerdict()
 }
@@ -64,6 +71,9 @@ func (r recipe) afterVerdict() time.Duration {
 // rise returns how long a server that works again may take to pass all its checks.
 func (r recipe) rise() (longest time.Duration) {
 	for _, c := range r.checks() {
+		if c.Type == track.TypePort { // it returns as soon as the proxy accepts a connection
+			c.Timeout = time.Second
+		}
 		longest = max(longest, c.Timeout+everyDown(c)+time.Duration(c.Rise-1)*everyDoubt(c))
 	}
 	return longest

@@ -16,6 +16,9 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
+// slowerRouter begins a block whose longer interval keeps a busy machine from causing a takeover.
+const slowerRouter = "[[vrrp]]\ninterval = \"500ms\""
+
 // TestHAProxyRecipeLosesNoRequest follows the section "Keep-alive connections" of the manual, with the file of the
 // quick start and the unit of HAProxy's package. In each handover, HAProxy must send all clients to the new master.
 func TestHAProxyRecipeLosesNoRequest(t *testing.T) {
@@ -23,8 +26,7 @@ func TestHAProxyRecipeLosesNoRequest(t *testing.T) {
 	testenv.Root(t)
 	lan := newNetwork(t, "192.0.2.100")
 	const page = "docs/connections.md"
-	// The longer times keep a busy machine from causing a takeover.
-	adapt := strings.NewReplacer("web1 ", "lvs1 ", "web2 ", "lvs2 ", `"100ms"`, `"500ms"`, `"300ms"`, `"1s"`)
+	adapt := strings.NewReplacer("web1 ", "lvs1 ", "web2 ", "lvs2 ", "[[vrrp]]", slowerRouter)
 	config := adapt.Replace(blockWith(t, "README.md", "[[vrrp]]"))
 	config += blockWith(t, page, "[vrrp.notify]")
 	advice := blockWith(t, page, "# in the defaults")
@@ -90,7 +92,7 @@ func TestReloadOfHAProxyMovesNothing(t *testing.T) {
 	testenv.Long(t)
 	testenv.Root(t)
 	lan := newNetwork(t, "192.0.2.100")
-	adapt := strings.NewReplacer("web1 ", "lvs1 ", "web2 ", "lvs2 ", `"100ms"`, `"500ms"`)
+	adapt := strings.NewReplacer("web1 ", "lvs1 ", "web2 ", "lvs2 ", "[[vrrp]]", slowerRouter)
 	config := adapt.Replace(blockWith(t, "README.md", "[[vrrp]]"))
 	advice := blockWith(t, "docs/connections.md", "# in the defaults")
 	master := lan.boot("lvs1", lan.writeProxyNode("lvs1", config, advice))

@@ -77,7 +77,8 @@ func (p *containerPair) onBoth(script string) {
 // slowTimers gives the example timers that an emulated machine can keep.
 func (p *containerPair) slowTimers() {
 	timeout := *intervalFlag * 5
-	p.onBoth(fmt.Sprintf(`sed -i 's/"1s"/"%v"/; s/"[13]00ms"/"%v"/' container-pair.toml`, timeout, *intervalFlag))
+	const edit = `sed -i 's/"1s"/"%v"/; s/"300ms"/"%[2]v"/; $a interval = "%[2]v"' container-pair.toml`
+	p.onBoth(fmt.Sprintf(edit, timeout, *intervalFlag))
 }
 
 // sentence returns the command in a sentence of the page.

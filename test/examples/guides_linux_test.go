@@ -31,7 +31,7 @@ func TestCommandsOfTheGuidesWorkOnAPair(t *testing.T) {
 		example := strings.NewReplacer(
 			"web1", "lvs1",
 			"web2", "lvs2",
-			`interval = "100ms"`, fmt.Sprintf(`interval = "%dms"`, interval),
+			"[[vrrp]]", fmt.Sprintf("[[vrrp]]\ninterval = \"%dms\"", interval),
 		)
 		text := testenv.Page(t, "etc/examples/proxy-pair.toml")
 		h.Write(testsite.ConfigPath, example.Replace(text), 0o644)

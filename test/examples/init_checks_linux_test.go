@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/testutil/testsite"
+	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/syncx"
 )
@@ -102,7 +103,7 @@ func (h host) awaitTrackers(want ...api.Health) {
 	})
 }
 
-// The last tracker has to notice a frozen server, unless the server only relays answers.
+// The last tracker has to notice a frozen server.
 func TestInitPicksTheCheckForARealServer(t *testing.T) {
 	t.Parallel()
 	const haproxy = "haproxy -W -db -f /run/server.conf"
@@ -110,21 +111,21 @@ func TestInitPicksTheCheckForARealServer(t *testing.T) {
 		program, config, setUp, command string
 		port                            int
 		known                           bool // haldir init finds it without --port
-		relays                          bool
+		relays                          bool // the backend gets the checks' connections
 		want                            []string
 	}{
 		"HAProxy in HTTP mode": {
 			program: "haproxy", config: fmt.Sprintf(haproxyInMode, "http"), command: haproxy, port: 80, known: true,
-			want: []string{"process", "tcp", "http"},
+			want: []string{"process", track.TypePort},
 		},
 		"HAProxy in TCP mode": {
 			program: "haproxy", config: fmt.Sprintf(haproxyInMode, "tcp"), command: haproxy, port: 80, known: true,
-			relays: true, want: []string{"process", "tcp"},
+			relays: true, want: []string{"process", track.TypePort},
 		},
 		"nginx": {
 			program: "nginx", config: nginxAsProxy, setUp: "mkdir /var/lib/nginx",
 			command: "nginx -e stderr -c /run/server.conf", port: 80, known: true,
-			want: []string{"process", "tcp", "http"},
+			want: []string{"process", track.TypePort},
 		},
 		"Unbound": {
 			program: "unbound", config: unboundAlone, command: "unbound -d -p -c /run/server.conf", port: 53,
@@ -163,9 +164,6 @@ func TestInitPicksTheCheckForARealServer(t *testing.T) {
 			h.Start("haldir run")
 			states := slices.Repeat([]api.Health{api.HealthUp}, len(types))
 			h.awaitTrackers(states...)
-			if tt.relays {
-				return
-			}
 			server.Suspend()
 			server.Suspend() // for any child that Postfix forked meanwhile
 			states[len(states)-1] = api.HealthDown
@@ -173,7 +171,7 @@ func TestInitPicksTheCheckForARealServer(t *testing.T) {
 			server.Resume()
 			states[len(states)-1] = api.HealthUp
 			h.awaitTrackers(states...)
-			if n := backend.connections.Load(); n > 0 {
+			if n := backend.connections.Load(); n > 0 && !tt.relays {
 				t.Errorf("the backend got %d connections", n)
 			}
 		})

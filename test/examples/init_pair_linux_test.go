@@ -240,23 +240,16 @@ func TestInitPairIgnoresASlowBackend(t *testing.T) {
 	}
 }
 
-func TestInitPairStaysOnAProxyAtItsLimitUnlessItHangs(t *testing.T) {
+func TestInitPairLeavesAFullProxyWithoutLosingItsClients(t *testing.T) {
 	p := newInitPair(t, "http\n\tmaxconn 5")
 	var sessions []func()
 	for range 5 {
 		sessions = append(sessions, p.session())
 	}
-	// By the time that our requests have filled the accept queue, more than enough of them have timed out.
-	p.Await("the port check to find the queue full", func() (string, bool) {
-		trackers := p.web1.router().Trackers
-		return fmt.Sprintf("%+v", trackers), len(trackers) > 1 && trackers[1].Detail != ""
-	})
-	p.web1.await("haldir status --check || true", "Warning: web1 holds the VIP")
-	p.expectTimesMoved(0, 0)
+	p.web2.awaitVIP()
+	p.session()
 	for _, ask := range sessions {
 		ask()
 	}
-
-	p.web1.proxy.Suspend()
-	p.web2.awaitVIP()
+	p.expectTimesMoved(0, 1)
 }

@@ -95,5 +95,5 @@ func (s *site) expectSilentPair(file string) {
 			return err == nil && !strings.Contains(out, `"firewall-`) && !strings.Contains(out, "one-family")
 		})
 	}
-	nodes[0].run("sed -i '/^linger/s/30s/45s/' " + testsite.ConfigPath + "; haldir reload --pair; haldir confirm")
+	nodes[0].run(`sed -i '/^name/a linger = "45s"' ` + testsite.ConfigPath + "; haldir reload --pair; haldir confirm")
 }

@@ -48,16 +48,28 @@ func newRecipePair(t *testing.T, prefix string, programs ...string) recipePair {
 
 func (p recipePair) nodes() []host { return []host{p.first, p.second} }
 
-// startOnLAN puts all hosts on one network, and starts the usual pair. Its tracker checks port 80. It preempts,
-// so that the first node ends up as master whichever server starts first.
+// recipeBase is a pair whose tracker the recipes can replace. It preempts, so that the first node ends up as master
+// whichever server starts first.
+const recipeBase = `[[vrrp]]
+name = "web"
+interface = "eth0"
+router_id = 100
+priority = { %s = 150, %s = 100 }
+interval = "100ms"
+addresses = ["192.0.2.100/24"]
+track = [{ check = { port = 80 }, every = "300ms" }]
+keep_if_all_down = true
+preempt_delay = "1s"
+linger = "30s"
+max_pause = "2s"
+`
+
+// startOnLAN puts all hosts on one network, and starts the pair with recipeBase.
 func (p recipePair) startOnLAN() {
 	p.first.plug("eth0", "lan", "192.0.2.2/24")
 	p.second.plug("eth0", "lan", "192.0.2.3/24")
 	p.client.plug("eth0", "lan", "192.0.2.7/24")
-	config := testenv.WithKeys(p, testenv.Page(p, "etc/examples/proxy-pair.toml"),
-		fmt.Sprintf("priority = { %s = 150, %s = 100 }\n", p.first.name, p.second.name)+
-			`track = [{ check = { port = 80 }, every = "300ms" }]`+"\n"+
-			"preempt = true\n") + `preempt_delay = "1s"` + "\n"
+	config := fmt.Sprintf(recipeBase, p.first.name, p.second.name)
 	for _, h := range p.nodes() {
 		h.Write(testsite.ConfigPath, config, 0o644)
 		h.run("systemctl start haldir")

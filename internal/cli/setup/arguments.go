@@ -145,14 +145,21 @@ func otherNode(own, typed string) (string, error) {
 	return other, nil
 }
 
-// parsePorts reads the values of --port.
-func parsePorts(texts []string) (ports []uint16, err error) {
+// parsePorts reads the values of --port. A port without a protocol is TCP, except that DNS needs both.
+func parsePorts(texts []string) (tcp, udp []uint16, err error) {
 	for _, text := range texts {
-		port, err := strconv.ParseUint(text, 10, 16)
-		if err != nil || port == 0 {
-			return nil, fmt.Errorf("--port %q isn't a TCP port: use a number from 1 to 65535", text)
+		number, protocol, hasProtocol := strings.Cut(strings.ToLower(text), "/")
+		port, err := strconv.ParseUint(number, 10, 16)
+		if err != nil || port == 0 || (hasProtocol && protocol != "tcp" && protocol != "udp") {
+			return nil, nil, fmt.Errorf("--port %q isn't a port: use a number from 1 to 65535, "+
+				"and add /udp for UDP, as in --port 514/udp", text)
 		}
-		ports = slicesx.Include(ports, uint16(port))
+		if protocol != "udp" {
+			tcp = slicesx.Include(tcp, uint16(port))
+		}
+		if protocol == "udp" || (!hasProtocol && port == dnsPort) {
+			udp = slicesx.Include(udp, uint16(port))
+		}
 	}
-	return ports, nil
+	return tcp, udp, nil
 }

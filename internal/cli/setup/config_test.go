@@ -48,14 +48,11 @@ func TestProductionConfigsAreValid(t *testing.T) {
 	}
 }
 
-// The playbook installs the example, so it must match the guide. It doesn't know the proxy, so it tracks no process and
-// its trackers have no names. It checks port 443 at the default interval.
+// The playbook installs the example, so it must match the guide. It doesn't know the proxy, so it names no process and
+// its tracker has no name.
 func TestProductionExampleMatchesTheGuide(t *testing.T) {
-	guide := strings.NewReplacer(
-		`{ process = "haproxy" },`, "",
-		`name = "haproxy-port-80", `, "",
-		`name = "haproxy-port-443", check = { port = 443 }, every = "300ms"`, "check = { port = 443 }",
-	).Replace(testenv.GuideConfig(t, "docs/production.md", "Proxies"))
+	guide := strings.NewReplacer(`process = "haproxy", `, "", `name = "haproxy-http", `, "").
+		Replace(testenv.GuideConfig(t, "docs/production.md", "Proxies"))
 	example := testenv.Page(t, "etc/examples/production-pair.toml")
 	if changes := load.Changes(loadText(t, guide, "web1"), loadText(t, example, "web1")); len(changes) > 0 {
 		t.Errorf("production-pair.toml differs from docs/production.md: %q", changes)

@@ -16,16 +16,18 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// replies has the servers that answer a question, by the check's type and port.
-var replies = map[string]reply{
-	"http 80": ownReply, "https 443": ownReply, "http 8081": relayedReply, "https 8443": ownReply,
-	"smtp 25": ownReply, "dns 53": ownReply,
-}
+// answers has the servers that pass a question, by the check's type and port.
+var answers = []string{"http 80", "https 443", "http 8081", "https 8443", "smtp 25", "dns 53"}
 
 // testHost returns a host with servers such as "haproxy 0.0.0.0:80".
 func testHost(servers ...string) Host {
 	h := Host{Host: &facts.Host{}}
-	h.ask = func(q *question, at netip.AddrPort) reply { return replies[fmt.Sprint(q.kind, " ", at.Port())] }
+	h.ask = func(q *question, at netip.AddrPort) error {
+		if !slices.Contains(answers, fmt.Sprint(q.kind, " ", at.Port())) {
+			return errors.New("no answer")
+		}
+		return nil
+	}
 	plug := func(link netif.Link, addresses ...string) {
 		h.Links = append(h.Links, link)
 		for _, a := range addresses {
@@ -97,37 +99,55 @@ func TestChoices(t *testing.T) {
 		want, absent string // parts of the config, separated by |
 	}{
 		{"192.0.2.100 web2", []string{haproxy, "sshd 0.0.0.0:22"},
-			`interface = "eth0"|["192.0.2.100/24"]|{ web1 = 150, web2 = 100 }|name = "haproxy", check = { port = 80 }`, "22"},
+			`interface = "eth0"|["192.0.2.100/24"]|{ web1 = 150, web2 = 100 }|{ process = "haproxy", ports = [80] }`,
+			"22|track|interval|linger|preempt"},
 		{"192.0.2.100/24 web2.example.com.", nil, `/24"]|web2 = 100`, "track|linger|max_pause"},
 		{"192.0.2.100/32 web2 --node web1.example.com", nil, `/32"]|"web1.example.com" = 150`, ""},
 		{"10.1.0.100 web2", nil, `"eth1"|10.1.0.100/24`, ""},
 		{"10.2.0.100 web2 --interface eth3", nil, `"eth3"`, ""},
-		{"2001:db8::100 web2", []string{"nginx 0.0.0.0:80", "nginx [::]:80"}, `::100/64|address = "::1", port = 80`, ""},
-		{"192.0.2.100 web2", []string{haproxy, "haproxy 0.0.0.0:443", "haproxy 0.0.0.0:8404"},
-			`"haproxy-port-80", check = { port = 80 }|"haproxy-port-443", check = { port = 443 }`, "8404|https"},
-		{"192.0.2.100 web2", []string{haproxy},
-			`{ process = "haproxy" }|"haproxy-http", check = { type = "http"|preempt   = false`, "preempt_delay"},
-		{"192.0.2.100 web2", []string{"nginx 0.0.0.0:8443"}, `"nginx-https", check = { type = "https"`, ""},
-		{"192.0.2.100 web2", []string{"haproxy 0.0.0.0:8081"}, "{ port = 8081 }", "type"},
-		{"192.0.2.100 web2 --http /up", []string{haproxy, "haproxy 0.0.0.0:443"}, `"/up"|process`, "PRI"},
+		{"2001:db8::100 web2 --http /up", []string{"nginx [::]:80"}, `::100/64|address = "::1", type = "http"`, ""},
+		{"192.0.2.100 web2", []string{haproxy, "haproxy 0.0.0.0:443", "haproxy 0.0.0.0:8404"}, "ports = [80, 443]", "8404"},
+		{"192.0.2.100 web2", []string{"nginx 0.0.0.0:8443"}, `{ process = "nginx", ports = [8443] }`, "track"},
+		{"192.0.2.100 web2", []string{"cache-main 0.0.0.0:6081"}, `{ process = "varnishd", ports = [6081] }`, ""},
+		{"192.0.2.100 web2", []string{"node 0.0.0.0:443"}, `proxy     = { ports = [443] }`, "node\""},
+		{"192.0.2.100 web2", []string{"node 192.0.2.2:443"}, "", "proxy|track"},
+		{"192.0.2.100 web2", []string{"nginx 0.0.0.0:80", "hitch 0.0.0.0:443"},
+			`proxy     = { ports = [80, 443] }|[{ process = "nginx" }]`, "hitch"},
+		{"192.0.2.100 web2 --http /up", []string{haproxy, "haproxy 0.0.0.0:443"},
+			`ports = [80, 443]|"haproxy-http", check = { type = "http", port = 80, path = "/up" }`, ""},
 		{"192.0.2.100 web2", []string{"docker-proxy 0.0.0.0:80", "docker-proxy 0.0.0.0:443"},
-			`"http", port = 80|"https", port = 443`, "process"},
-		{"192.0.2.100 web2 --port 8081", []string{"docker-proxy 0.0.0.0:8081"}, `"http", port = 8081`, ""},
-		{"192.0.2.100 web2 --port 25", []string{"master 0.0.0.0:25"}, `"postfix"|"postfix-smtp"`, `"master`},
-		{"192.0.2.100 web2 --port 53", []string{"unbound 0.0.0.0:53"}, `{ port = 53 }|"dns", port = 53`, ""},
-		{"192.0.2.100 web2", []string{"caddy 127.0.0.1:2019", "caddy [::]:8080"}, "port = 8080", "2019"},
-		{"192.0.2.100 web2", []string{"haproxy 0.0.0.0:5000", "postgres 0.0.0.0:5432"}, "port = 5000", "5432"},
+			`{ ports = [80, 443] }`, "process"},
+		{"192.0.2.100 web2 --port 8081", []string{"docker-proxy 0.0.0.0:8081"}, `"http", port = 8081`, "proxy "},
+		{"192.0.2.100 web2 --port 25", []string{"master 0.0.0.0:25"}, `"postfix"|"postfix-smtp"`, `"master|proxy`},
+		{"192.0.2.100 web2 --port 53", []string{"unbound 0.0.0.0:53"}, `{ port = 53 }|"dns", port = 53`, "udp"},
+		{"192.0.2.100 web2 --port 514/udp", nil, `"udp", port = 514, silence_passes|keep_if_all_down`, "linger"},
+		{"192.0.2.100 web2 --port 1883", []string{"mosquitto 0.0.0.0:1883"}, "{ port = 1883 }|preempt", "proxy|linger"},
+		{"192.0.2.100 web2 --port 80 --port 1883", []string{haproxy, "mosquitto 0.0.0.0:1883"},
+			`ports = [80] }|{ port = 1883 }|linger    = "0s"`, ""},
+		{"192.0.2.100 web2", []string{"pgbouncer 0.0.0.0:6432"}, `{ process = "pgbouncer", ports = [6432] }`, ""},
+		{"192.0.2.100 web2", []string{"caddy 127.0.0.1:2019", "caddy [::]:8080"}, "[8080]", "2019"},
+		{"192.0.2.100 web2", []string{"haproxy 0.0.0.0:5000", "pgbouncer 0.0.0.0:6432", "postgres 0.0.0.0:5432"},
+			"[5000]", "432"},
 		{"192.0.2.100 web2", []string{"haproxy 127.0.0.1:80", "haproxy 192.0.2.100:80"}, `"haproxy"`, ""},
 		{"192.0.2.100 web2", []string{"mariadbd 127.0.0.1:3306"}, "", "track"},
 		{"192.0.2.100 web2 --port 8080 --port 8080", []string{haproxy, "java [::]:8080"}, `"java"`, "haproxy|java-port"},
-		{"192.0.2.100 web2 --port 80", []string{`a"b 0.0.0.0:80`}, "{ check = { port = 80 }", ""},
+		{"192.0.2.100 web2 --port 8080", []string{`a"b 0.0.0.0:8080`}, "{ check = { port = 8080 }", ""},
 		{`192.0.2.100 web2 --port 443 --port 80 --http /a"b`, nil, `type = "http", port = 80, path = "/a\"b"`, "https"},
-		{"192.0.2.100 web2 --port 443 --http /up", nil, `type = "https", skip_verify = true, port = 443`, ""},
+		{"192.0.2.100 web2 --port 443 --http /up", nil, `type = "https", port = 443, skip_verify = true`, ""},
 
+		{"192.0.2.100 web2 --port 22 --port 80 --http /up --real 192.0.2.11", nil, `"http", port = 80`, ""},
+		{"192.0.2.100 web2 --port 25 --port 443 --http /up --real 192.0.2.11", nil, `"https", port = 443`, ""},
+		{"192.0.2.100 web2 --port 9000 --port 8443 --http /up --real 192.0.2.11", nil, `"https", port = 8443`, ""},
+		{"192.0.2.100 web2 --port 53 --real 192.0.2.11", nil, `"main"|"main-udp"|protocol  = "udp"|one_packet|send_hex`, ""},
+		{"192.0.2.100 web2 --port 53/tcp --real 192.0.2.11", nil, "", "udp"},
+		{"192.0.2.100 web2 --port 53/udp --real 10.1.0.11 --forward nat --gateway 10.1.0.1", nil, "send_hex", "one_packet"},
+		{"192.0.2.100 web2 --port 1812/udp --port 1813/UDP --real 192.0.2.11", nil,
+			`"main-udp-1812"|"main-udp-1813"|silence_passes|{ type = "ping" }`, "tcp|linger"},
+		{lvs + "192.0.2.11 --port 443/udp --http /up", nil, `"500ms" }, { type = "http", port = 80`, "ping"},
 		{lvs + "192.0.2.11", []string{"postgres 0.0.0.0:5432"}, `"dr"|"http", port = 80|[connection_sync]`,
 			"track|on_failure|drain|panic"},
 		{lvs + "192.0.2.11 --port 443", nil, `[{ type = "tcp" }, { type = "http", port = 80`, ""},
-		{"192.0.2.100 web2 --port 8080 --real 192.0.2.11", nil, `{ type = "tcp" }`, "PRI"},
+		{"192.0.2.100 web2 --port 8080 --real 192.0.2.11", nil, `{ type = "tcp" }`, "http"},
 		{lvs + "192.0.2.11:8099 --forward snat", nil, `{ type = "tcp" }|on_failure|drain|panic`, ""},
 		{lvs + "10.2.0.11 --forward TUN", nil, `"tun"|{ interface = "eth2" }`, ""},
 		{lvs + "10.1.0.11:8080 --forward nat --gateway 10.1.0.1 --http /up", nil,
@@ -191,7 +211,10 @@ func TestRefusals(t *testing.T) {
 		{"192.0.2.100 web2", "haproxy 127.0.0.1:80", "clients can't reach it at the VIP"},
 		{"2001:db8::100 web2", haproxy, "bind :::80 v4v6"},
 		{"192.0.2.100 web2", "haproxy 0.0.0.0:5000,haproxy 0.0.0.0:7000", "port 5000, haproxy on port 7000: choose"},
+		{"192.0.2.100 web2 --port 6432", "pgbouncer 0.0.0.0:6432,postgres 127.0.0.1:5432", "in front of a database"},
 		{"192.0.2.100 web2 --port 65536", "", "1 to 65535"},
+		{"192.0.2.100 web2 --port 514/sctp", "", "add /udp"},
+		{"192.0.2.100 web2 --port 514/udp --http /up --real 192.0.2.11", "", "needs a port"},
 		{"192.0.2.100 web2 --http /up", "", "needs a port"},
 		{"192.0.2.100 web2 --http http://web/up", haproxy, "start it with a slash"},
 
@@ -239,11 +262,11 @@ func TestKeepalivedMasterIsPointedToTheImport(t *testing.T) {
 	}
 }
 
-func TestHostThatCannotLingerGetsNeitherSetting(t *testing.T) {
-	h := testHost(haproxy)
+func TestHostThatCannotLingerGetsNoLinger(t *testing.T) {
+	h := testHost()
 	h.NoLinger = errors.New("this kernel lacks a module")
-	p := choose(t, "192.0.2.100 web2", h)
-	if v := loadText(t, p.Config(), "web1").VRRP[0]; v.RequiresLinger() || v.MaxPause != 0 || len(v.Track) == 0 {
+	p := choose(t, lvs+"192.0.2.11", h)
+	if v := loadText(t, p.Config(), "web1").VRRP[0]; v.RequiresLinger() {
 		t.Errorf("got\n%s", p.Config())
 	}
 	if !strings.Contains(p.Choices(), "can't linger: this kernel lacks a module") {
@@ -251,9 +274,19 @@ func TestHostThatCannotLingerGetsNeitherSetting(t *testing.T) {
 	}
 }
 
+func TestRequestThatNoRealServerAnswersIsAProblem(t *testing.T) {
+	for port, want := range map[string]int{"80": 0, "8080": 1} {
+		p := choose(t, "192.0.2.100 web2 --http /up --real 192.0.2.11 --port "+port, testHost())
+		if len(p.problems) != want {
+			t.Errorf("port %s: the problems are %q, want %d", port, p.problems, want)
+		}
+	}
+}
+
 // The config has to send what haldir init has tried.
 func TestQuestionsAreWrittenAsTheyAreAsked(t *testing.T) {
-	for _, q := range []*question{overHTTP, overHTTPS, overSMTP, overDNS, overUDP} {
+	request := choose(t, "192.0.2.100 web2 --http /up --port 8081", testHost()).questions[8081]
+	for _, q := range []*question{request, overSMTP, overDNS, overAnyDNS, overUDP} {
 		p := choose(t, "192.0.2.100 web2 --port 8080", testHost())
 		p.questions[8080] = q
 		check := loadText(t, p.Config(), "web1").VRRP[0].Track[1].Check

@@ -29,6 +29,19 @@ func TestFirewallCommandsForNAT(t *testing.T) {
 	}
 }
 
+func TestFirewallCommandsOpenBothProtocolsForDNS(t *testing.T) {
+	p := choose(t, "192.0.2.100 web2 --port 53 --real 192.0.2.11", testHost())
+	ufw := func(firewall.Path) []firewall.Blocker { return []firewall.Blocker{{Program: "ufw"}} }
+	o := Opening{closing: ufw}
+	o.openNode(loadText(t, p.Config(), "web1"))
+	got := o.Commands
+	for _, protocol := range []string{"tcp", "udp"} {
+		if want := "ufw allow in on eth0 to any port 53 proto " + protocol; !slices.Contains(got, want) {
+			t.Errorf("%q lacks %q", got, want)
+		}
+	}
+}
+
 func TestStepsRepeatUnusualFlags(t *testing.T) {
 	p := choose(t, "2001:db8::100 web2.example.com --port 80 --real 2001:db8::11", testHost())
 	r := Result{Plan: p, Startup: &Startup{isNode: true}}

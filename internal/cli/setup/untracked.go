@@ -16,11 +16,13 @@ import (
 // untracked is a server on this host that the VIP could be meant for, but that the config doesn't check.
 type untracked struct {
 	facts.Server
-	ports []uint16 // its one port, or both web ports
+	ports       []uint16 // its one port, or both web ports
+	needsLeader bool
 }
 
 // findUntracked returns the likely servers that listen on other ports than the plan's.
-func (p *Plan) findUntracked(servers []facts.Server) (found []untracked) {
+func (p *Plan) findUntracked(h Host) (found []untracked) {
+	servers := h.Servers
 	for _, s := range servers {
 		port := s.At.Port()
 		if !isLikely(s) || !p.facesClients(s.At.Addr()) || slices.Contains(p.Ports, port) || p.tracksProgram(s, servers) {
@@ -31,7 +33,7 @@ func (p *Plan) findUntracked(servers []facts.Server) (found []untracked) {
 			return sameSite || u.At.Port() == port
 		})
 		if i < 0 {
-			found = append(found, untracked{Server: s, ports: []uint16{port}})
+			found = append(found, untracked{Server: s, ports: []uint16{port}, needsLeader: h.needsLeader(s)})
 		} else {
 			found[i].ports = slicesx.Include(found[i].ports, port)
 		}
@@ -41,14 +43,15 @@ func (p *Plan) findUntracked(servers []facts.Server) (found []untracked) {
 
 // tracksProgram reports whether the plan tracks another port of the same proxy, and so notices if it dies.
 func (p *Plan) tracksProgram(s facts.Server, servers []facts.Server) bool {
-	return preflight.IsProxy(s) && slices.ContainsFunc(servers, func(other facts.Server) bool {
+	return isNamed(s.Program) && slices.ContainsFunc(servers, func(other facts.Server) bool {
 		return other.Program == s.Program && slices.Contains(p.Ports, other.At.Port())
 	})
 }
 
 // isLikely reports whether a server is of a kind that people put behind a VIP.
 func isLikely(s facts.Server) bool {
-	return preflight.IsProxy(s) || preflight.IsDatabase(s) || isPublished(s) || s.At.Port() == dnsPort
+	port := s.At.Port()
+	return isNamed(s.Program) || preflight.IsDatabase(s) || isPublished(s) || port == dnsPort || isWebPort(port)
 }
 
 // isPublished reports whether a socket is a container's port that Docker publishes. Without its userland proxy, Docker
@@ -71,7 +74,7 @@ func (p *Plan) Alternatives(site Site) (steps []Step) {
 		what := fmt.Sprintf("%s on port %s", cmp.Or(u.Program, "a server"), strings.Join(ports, " and "))
 		flags := " --port " + strings.Join(ports, " --port ")
 		switch {
-		case preflight.IsDatabase(u.Server):
+		case u.needsLeader:
 			steps = append(steps, Step{What: what + ": see docs/tracking.md#following-a-leader"})
 			continue
 		case isPublished(u.Server):

@@ -126,7 +126,7 @@ func TestREADME(t *testing.T) {
 	}
 	c := loadText(t, examples[0], on)
 	tracker := c.VRRP[0].Track[1] // the port check
-	timeToNotice := time.Duration(tracker.Check.Fall) * tracker.Check.Every
+	timeToNotice := tracker.Check.Every + time.Duration(tracker.Check.Fall-1)*tracker.Check.EveryDoubt
 	if !c.KnowsServers(c.VRRP[0]) || timeToNotice > time.Second {
 		t.Errorf("the tracker %v does not notice within a second that the proxy does not answer", tracker)
 	}
@@ -195,8 +195,8 @@ func TestSettingsAfterAnImport(t *testing.T) {
 	_, section, _ := strings.Cut(page, "\n## Settings to add afterward\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	additions, remove := captures(anyExample, section), removals(section)
-	if len(additions) != 2 || len(remove) != 1 {
-		t.Fatalf("found %d examples and %d removals, want 2 and 1", len(additions), len(remove))
+	if len(additions) != 1 || len(remove) != 1 {
+		t.Fatalf("found %d examples and %d removals, want one of each", len(additions), len(remove))
 	}
 	imported := captures(anyExample, page)[0]
 
@@ -206,10 +206,10 @@ func TestSettingsAfterAnImport(t *testing.T) {
 		t.Errorf("a setting from the quick start is missing in:\n%s", file)
 	}
 
-	file = withoutSettings(t, file, remove[0]) + additions[1]
+	file = withoutSettings(t, file, remove[0])
 	c = loadText(t, file, testHost())
-	if c.VRRP[0].MaxPause == 0 || len(c.Warnings) > 0 {
-		t.Errorf("max_pause is %v, with the warnings %q", c.VRRP[0].MaxPause, c.Warnings)
+	if v := c.VRRP[0]; v.Interval != 100*time.Millisecond || v.MaxPause == 0 || len(c.Warnings) > 0 {
+		t.Errorf("interval is %v and max_pause %v, with the warnings %q", v.Interval, v.MaxPause, c.Warnings)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 )
 
-// Some settings depend on others, as max_pause does on linger. So wherever the manual says to remove settings that the
+// Some settings depend on others. So wherever the manual says to remove settings that the
 // quick start has, removing exactly those must leave a valid config.
 func TestRemovingSettingsFromTheQuickStart(t *testing.T) {
 	quickStart := captures(anyExample, testenv.Page(t, "README.md"))[0]
@@ -29,7 +29,7 @@ func TestRemovingSettingsFromTheQuickStart(t *testing.T) {
 			}
 		}
 	}
-	for _, page := range []string{"docs/clouds.md", "docs/install.md", "docs/tracking.md", "docs/units.md"} {
+	for _, page := range []string{"docs/recipes.md", "docs/tracking.md", "docs/units.md"} {
 		if !slices.Contains(followed, page) {
 			t.Errorf("found no such instruction in %s", page)
 		}
@@ -40,7 +40,7 @@ func TestLeaderOnTopOfTheQuickStart(t *testing.T) {
 	_, section, _ := strings.Cut(testenv.Page(t, "docs/tracking.md"), "\n## Following a leader\n")
 	file := captures(anyExample, testenv.Page(t, "README.md"))[0]
 	file = withoutSettings(t, file, regexp.MustCompile("remove `.*`").FindString(section))
-	file = testenv.WithKeys(t, file, captures(anyExample, section)[0])
+	file += captures(anyExample, section)[0]
 	on := testHost()
 	on.Node = "web1"
 	if c := loadText(t, file, on); !c.VRRP[0].Track[0].Leader || len(c.Warnings) > 0 {

@@ -252,7 +252,7 @@ func TestInstalledFile(t *testing.T) {
 	if len(c.Warnings) > 0 {
 		t.Errorf("with its disabled lines: warnings %v", c.Warnings)
 	}
-	if len(c.Services) != 1 || len(c.VRRP[0].Track) != 2 {
+	if len(c.Services) != 1 || len(c.VRRP[0].Track) != 3 {
 		t.Errorf("with its disabled lines: %d services, trackers %v", len(c.Services), c.VRRP[0].Track)
 	}
 	if v := c.VRRP[0]; v.Linger == 0 || v.Preempt || !v.KeepIfAllDown {

@@ -64,3 +64,24 @@ func GuideConfig(tb testing.TB, page, variant string) (config string) {
 	}
 	return config
 }
+
+// WithoutProxy replaces a config's proxy setting with what haldir init wrote for HAProxy on port 80 in 0.13.0. If the
+// config has its own trackers, it keeps those instead.
+func WithoutProxy(config string) string {
+	settings := `interval  = "100ms"
+linger    = "30s"
+max_pause = "2s"
+preempt   = false
+keep_if_all_down = true
+`
+	if !strings.Contains(config, "\ntrack ") {
+		settings += `track = [
+  { process = "haproxy" },
+  { name = "haproxy", check = { port = 80 }, every = "300ms" },
+  { name = "haproxy-http", every = "1s", check = { type = "http", port = 80, method = "PRI", host = ".", ` +
+			`expect = { status = ["100-599"] } } },
+]
+`
+	}
+	return regexp.MustCompile(`(?m)^proxy *=.*\n`).ReplaceAllLiteralString(config, settings)
+}

@@ -29,12 +29,11 @@ type shape struct {
 
 // Settings as haldir init writes them. The benchmark changes the preempt_delay before each reload.
 const (
-	delay      = "preempt_delay = \"30s\"\n"
-	linger     = delay + "linger = \"30s\"\n"
-	proxy      = linger + "max_pause = \"2s\"\nkeep_if_all_down = true\n"
-	trackProxy = "track = [{ check = { port = 80 }, every = \"2s\" }]\n"
-	trackEth0  = "track = [{ interface = \"eth0\" }]\n"
-	connSync   = "[connection_sync]\ninterface = \"eth0\"\nid = 100\n"
+	delay     = "preempt_delay = \"30s\"\n"
+	linger    = delay + "linger = \"30s\"\n"
+	proxy     = delay + "proxy = { ports = [80] }\n"
+	trackEth0 = "track = [{ interface = \"eth0\" }]\n"
+	connSync  = "[connection_sync]\ninterface = \"eth0\"\nid = 100\n"
 )
 
 var shapes = []shape{
@@ -46,7 +45,7 @@ var shapes = []shape{
 	}},
 	{name: "proxy-routers", size: 20, config: func(n int) string {
 		return repeat(n, func(i int) string {
-			return router(fmt.Sprint("r", i), "eth0", i+1, extraVIP(i)+"/16", proxy+trackProxy)
+			return router(fmt.Sprint("r", i), "eth0", i+1, extraVIP(i)+"/16", proxy)
 		})
 	}},
 	{name: "interfaces", size: 20, links: true, config: func(n int) string {
@@ -65,7 +64,7 @@ var shapes = []shape{
 		}
 		return repeat(n, tracksNext) + group(0, n)
 	}},
-	{name: "also", size: 200, config: func(n int) string { return web(proxy + trackProxy + also(n)) }},
+	{name: "also", size: 200, config: func(n int) string { return web(proxy + also(n)) }},
 	{name: "routes", size: 500, config: func(n int) string {
 		routes := list("routes", n, func(i int) string {
 			return fmt.Sprintf(`"%s/32 via %s dev eth0 table 100"`, nth("172.16.0.0", i), serverAddress)
@@ -73,7 +72,7 @@ var shapes = []shape{
 		rules := list("rules", n/5, func(i int) string {
 			return fmt.Sprintf(`"from %s lookup 100 priority %d"`, nth("172.20.0.0", i), 1000+i)
 		})
-		return web(proxy + trackProxy + routes + rules)
+		return web(proxy + routes + rules)
 	}},
 	{name: "shared-pool", size: 300, config: func(n int) string {
 		return web(linger) + connSync + repeat(n, func(i int) string { return natService(i, vip, 0, 4, `type = "tcp"`) })

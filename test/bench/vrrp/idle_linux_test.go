@@ -70,6 +70,9 @@ func (s idleSetup) startHaldir(b *testing.B, binary string) *idlePair {
 		})
 		config = block.Text
 	}
+	if binary != needsHaldir(b) { // the last release doesn't know the proxy setting
+		config = testenv.WithoutProxy(config)
+	}
 	onTheseHosts := strings.NewReplacer("eth0", linkName(0), "web1", "a", "web2", "b",
 		"192.0.2.100/24", "10.0.1.1/16", "router_id = 100", "router_id = 1")
 	text := onTheseHosts.Replace(config)

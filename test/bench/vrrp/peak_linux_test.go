@@ -23,9 +23,9 @@ const (
 	// userPatience is how long a user waits for an answer.
 	userPatience = 10 * time.Second
 
-	// productionKeys is the tracker of docs/production.md, with its other keys.
-	productionKeys = `track = [{ check = { type = "http", port = 80, path = "/health" }, every = "300ms", timeout = "1s" }]
-keep_if_all_down = true
+	// productionKeys has the settings of docs/production.md, except that the nodes share their processes, and preempt.
+	productionKeys = `proxy = { ports = [80] }
+track = [{ check = { type = "http", port = 80, path = "/health" }, every = "300ms", timeout = "1s" }]
 preempt_delay = "30s"
 ` + withLinger
 
