@@ -15,6 +15,7 @@ const (
 	costsNothing  = `: .*\n +client: +all \d+ requests answered, all 5 downloads kept going\n`
 	costsRequests = `: .*\n +client: +\d+ requests lost in (an|a partial) outage of at most \d+ ms\n` +
 		` +\((expected|tolerated): .*\)\n +`
+	costsAMoment = `: .*\n +client: +.*\n( +\((expected|tolerated): .*\)\n)? +` // it may fit between two requests
 )
 
 func TestDemonstrationOfBalancing(t *testing.T) {
@@ -38,7 +39,7 @@ func TestDemonstrationOfAPair(t *testing.T) {
 		`Master freezes`+costsRequests+`all 5 downloads kept going`,
 		`Master crashes`+costsRequests+`5 of 5 downloads broke \(expected: .*\n +status: +Not redundant: d2`,
 		`Master returns`+costsNothing,
-		`Proxy dies`+costsRequests+`5 of 5 downloads broke \(expected: .*\n +status: +Not redundant: d2.*proxy-\d+ is down on d1`,
+		`Proxy dies`+costsAMoment+`5 of 5 downloads broke \(expected: .*\n +status: +Not redundant: d2.*proxy-\d+ is down on d1`,
 	)
 }
 
