@@ -102,7 +102,7 @@ func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 	testenv.Must(t, err)
 	_, file, _ := strings.Cut(string(text), "```toml\n")
 	file, _, _ = strings.Cut(file, "```")
-	file = strings.NewReplacer("web1 ", "lvs1 ", "web2 ", "lvs2 ").Replace(file)
+	file = strings.NewReplacer("web1 ", "lvs1 ", "web2 ", "lvs2 ", "\nhmac", "\n#hmac").Replace(file) // no pair key
 	end := lan.startHAProxy("lvs1")
 	kill := lan.startHAProxy("lvs2")
 	lan.startHaldir("lvs1", file)
@@ -123,7 +123,7 @@ func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 	end = lan.runHAProxy("lvs1", onlyOwnAddress)
 	lan.awaitHolder("lvs2", "lvs1")
 	awaitStatus("Not redundant: lvs2 serves, " +
-		"but haproxy is down on lvs1. " +
+		"but port 80 is down on lvs1. " +
 		"Remedy: start or fix the service for port 80 on lvs1")
 
 	kill()
@@ -134,7 +134,7 @@ func TestREADMEFollowsAnsweringProxy(t *testing.T) {
 		t.Error("the address did not stay on lvs2")
 	}
 	lan.startHAProxy("lvs2")
-	awaitStatus("Not redundant: lvs2 serves, but haproxy is down on lvs1.")
+	awaitStatus("Not redundant: lvs2 serves, but port 80 is down on lvs1.")
 	end()
 	lan.startHAProxy("lvs1")
 	awaitStatus("OK: lvs2 serves, lvs1 can take over.")

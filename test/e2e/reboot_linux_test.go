@@ -29,12 +29,7 @@ func TestRebootLosesNoRequest(t *testing.T) {
 	testenv.Root(t)
 	lan := newNetwork(t, "192.0.2.100")
 	// A virtual router with units cannot linger. With preemption, the VIP returns as early as it can after the boot.
-	adapt := strings.NewReplacer(
-		`linger = "30s"`, "",
-		`max_pause = "2s"`, "",
-		"preempt = false", `preempt_delay = "30s"`,
-	)
-	config := adapt.Replace(proxyExample(t))
+	config := proxyExample(t) + "linger = \"0s\"\npreempt_delay = \"30s\"\n"
 	units := lan.writeUnits("lvs1", config+"units = [\"held.service\"]\n") // lvs2 has no systemd
 	const held = "[Service]\nExecStart=/bin/sleep infinity\n"
 	writeFile(t, filepath.Join(units, "systemd/user/held.service"), held, 0o644)
