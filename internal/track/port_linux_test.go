@@ -19,6 +19,10 @@ func TestPortPassesWhileItsServerAcceptsClients(t *testing.T) {
 		_, _ = io.Copy(io.Discard, conn)
 		_ = conn.Close()
 	}
+	timesOut := func(conn net.Conn) {
+		_ = conn.SetDeadline(time.Now().Add(AcceptTimeout / 6))
+		serves(conn)
+	}
 	rejects := func(conn net.Conn) { _ = conn.Close() }
 	tests := map[string]struct {
 		probe, published bool
@@ -34,9 +38,7 @@ func TestPortPassesWhileItsServerAcceptsClients(t *testing.T) {
 		"an idle one that hangs":  {probe: true, want: hangs},
 		"a database":              {server: func(net.Conn) { contacts.Add(1) }, want: pass},
 		"a database with a queue": {waiting: 1, want: hangs},
-		"a slow server": {
-			probe: true, waiting: 50, server: func(net.Conn) { time.Sleep(AcceptTimeout / 6) }, want: pass,
-		},
+		"a slow server":           {probe: true, waiting: 50, server: timesOut, want: pass},
 	}
 	t.Cleanup(func() {
 		if contacts.Load() > 0 {
