@@ -13,6 +13,7 @@ const (
 	CauseLeader          Cause = "leader"
 	CauseRealServers     Cause = "real-servers"
 	CauseTraffic         Cause = "traffic"
+	CauseAnswers         Cause = "answers"
 	CauseResource        Cause = "resource"
 	CauseHost            Cause = "host"
 	CauseNetwork         Cause = "network"

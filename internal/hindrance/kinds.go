@@ -100,6 +100,10 @@ var kinds = map[Kind]row{
 	NoCarrier: {lack, failure, Moves, "network", lost, before("the link is down to"), none},
 	TooOld:    {lack, failure, Inferred, "host", lost, detail, detail},
 
+	// Automatic handovers never see these two, so their effect doesn't matter.
+	ServerErrors:   {lack, failure, Inferred, "answers", lost, detail, detail},
+	BadCertificate: {lack, failure, Inferred, "answers", lost, detail, detail},
+
 	LastResort:  {drawback, failure, Blocks, "host", lost, detail, none},
 	OtherConfig: {drawback, warning, Inferred, "configuration", differs, detail, none},
 	Weighted: {

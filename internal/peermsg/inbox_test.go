@@ -273,6 +273,9 @@ func TestMessagesDifferByEachField(t *testing.T) {
 		var m Message
 		message := reflect.ValueOf(&m).Elem()
 		v := message.FieldByIndex(field.Index)
+		if v.Kind() == reflect.Struct {
+			v = v.Field(0)
+		}
 		switch v.Kind() {
 		case reflect.Slice:
 			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
@@ -280,8 +283,6 @@ func TestMessagesDifferByEachField(t *testing.T) {
 			v.Set(reflect.New(v.Type().Elem()))
 		case reflect.String:
 			v.SetString("x")
-		case reflect.Struct:
-			v.Field(0).SetString("x")
 		case reflect.Bool:
 			v.SetBool(true)
 		case reflect.Int, reflect.Int64:

@@ -22,6 +22,7 @@ var faults = map[api.Cause]problem{
 	api.CauseLeader:          {Degraded, "", "claims to be the leader, but isn't master"},
 	api.CauseRealServers:     {Failed, "", "reaches too few real servers"},
 	api.CauseTraffic:         {Failed, "", "clients can't connect"},
+	api.CauseAnswers:         {Failed, "", "its proxy answers with errors or has a bad certificate"},
 	api.CauseResource:        {Failed, "", "a unit or a cloud address isn't ready"},
 	api.CauseHost:            {Failed, "", "a problem on its host"},
 	api.CauseNetwork:         {Failed, "", "a network problem"},

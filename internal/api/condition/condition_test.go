@@ -56,6 +56,8 @@ func TestEveryCauseMarksTheRowThatItBlames(t *testing.T) {
 		{api.CauseLeader, api.PairNotRedundant, "lvs2", amberBackup},
 		{api.CauseRealServers, api.PairNotServed, "lvs1", badMaster},
 		{api.CauseTraffic, api.PairNotServed, "lvs1", badMaster},
+		{api.CauseAnswers, api.PairNotRedundant, "lvs2", badBackup},
+		{api.CauseAnswers, api.PairNotServed, "lvs1", badMaster},
 		{api.CauseResource, api.PairNotServed, "lvs1", badMaster},
 		{api.CauseHost, api.PairNotServed, "lvs1", badMaster},
 		{api.CauseHost, api.PairDiffers, "lvs2", amberBackup},

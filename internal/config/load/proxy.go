@@ -44,6 +44,15 @@ var proxyKeys = newSection("[vrrp.proxy]",
 		help: "The name of the proxy's program, so that haldir notices a crash immediately. Default: none, so " +
 			"it takes up to a second to find the ports closed.",
 	},
+	key{
+		name:   "compare",
+		kind:   custom("a list of " + compareLegal),
+		sample: compareExample,
+		form:   fmt.Sprintf("a list of up to %d URLs", maxCompared),
+		help: "What each node requests from its own proxy once a minute, to find out whether the backup would give " +
+			"the same answers as the master. The requests go to loopback, with the URL's host in the Host header " +
+			"and SNI, and its port has to be in `ports`. An empty list turns this off. Default: `/` on ports 80 and 443.",
+	},
 )
 
 // decodeProxy reads the table "proxy". It returns nil if there is none, or if it has no valid port.
@@ -65,6 +74,7 @@ func (l *loader) decodeProxy(t *table) *config.Proxy {
 	if p.Ports = c.ports("ports"); len(p.Ports) == 0 {
 		return nil
 	}
+	p.Compare = c.comparedURLs(p.Ports)
 	return p
 }
 
@@ -161,6 +171,7 @@ func (b *vrrpBlock) setProxyDefaults(c *config.Config, mayKeep bool) (implied []
 func (b *vrrpBlock) addProxyTrackers() {
 	p := b.Proxy
 	loopback := config.Loopback(b.Six() && !b.HasBothFamilies())
+	p.Pages = pagesOf(p, loopback)
 	var all []trackBlock
 	adopt := func(ours config.Tracker, same func(trackBlock) bool) *trackBlock {
 		tracker := trackBlock{Tracker: ours, head: b.atKey("proxy"), subject: b.atKey("proxy")}
@@ -205,5 +216,9 @@ func canonicalProxy(p *config.Proxy) map[string]any {
 		return nil
 	}
 	ports := slicesx.Map(p.Ports, func(port uint16) any { return int(port) })
-	return withoutEmpty(map[string]any{"process": p.Process, "ports": ports})
+	table := withoutEmpty(map[string]any{"process": p.Process, "ports": ports})
+	if p.Compare != nil { // even an empty list replaces the default
+		table["compare"] = canonicalCompare(p.Compare)
+	}
+	return table
 }

@@ -48,7 +48,7 @@ func keyIsSecret(n *syntax.Node) bool {
 
 // partIsSecret reports whether the value of a key may be a secret. kind is the type of the tracker or check, or empty.
 func partIsSecret(kind, key string) bool {
-	alwaysSecret := []string{"url", "script", "send", "take", "here"}
+	alwaysSecret := []string{"url", "script", "send", "take", "here", "compare"}
 	return slices.Contains(alwaysSecret, key) || healthcheck.MayBeSecret(kind, key)
 }
 

@@ -95,6 +95,16 @@ var Incidents = []Incident{
 			two.state = two.site.TempDir()
 			two.start()
 		}),
+	seenByBoth("a backup without backends", setup{withProxy}, lostBackup(api.CauseAnswers, "log on lvs2"),
+		func(_, two *machine) {
+			two.backendDead.Store(true)
+			settle(30 * time.Second)
+		}),
+	seenByBoth("a master without backends", setup{withProxy}, failedMaster(api.CauseAnswers, "failover on lvs1"),
+		func(one, _ *machine) {
+			one.backendDead.Store(true)
+			settle(30 * time.Second)
+		}),
 	seenByBoth("a closed backup", proxies, lostBackup(api.CauseFirewall, "ports on lvs2"),
 		func(_, two *machine) { two.portClosed.Store(true) }),
 	seenByBoth("a closed master", proxies, failedMaster(api.CauseTraffic, "failover on lvs1"),

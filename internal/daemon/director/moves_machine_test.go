@@ -47,6 +47,9 @@ type machine struct {
 	faults
 	stopped, inMaintenance, unplugged, lacksAddress, failedInPeak atomic.Bool
 
+	backendDead, backendSlow atomic.Bool  // what the proxy answers
+	requests                 atomic.Int64 // how often it was asked
+
 	adverts    sync.Map                  // the time of the last one, by router ID
 	lastAdvert atomic.Pointer[time.Time] // the oldest of these
 	stallEnds  atomic.Pointer[time.Time]
@@ -92,6 +95,7 @@ func (m *machine) start() {
 	}
 	n.takes = 23 * time.Millisecond
 	n.inspector = m.newInspector()
+	n.requestPage = m.requestPage
 	n.log = m.site.log.With("on", m.name)
 	m.node = n
 	m.stopped.Store(false)

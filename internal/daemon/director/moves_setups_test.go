@@ -42,6 +42,7 @@ const (
 	withVMAC       setting = "vmac"
 	withVerdict    setting = "verdict"
 	withMasterHook setting = "master"
+	withProxy      setting = "proxy"
 	withStaging    setting = "staging" // a second virtual router, which tracks the minor server
 )
 
@@ -99,6 +100,7 @@ var (
 	edgeKeys = map[setting]string{
 		withVerdict:    "notify = { verdict = [\"/bin/true\"] }\n",
 		withMasterHook: "notify = { master = [\"/bin/true\"] }\n",
+		withProxy:      "proxy = { ports = [80] }\n",
 		withUnits:      "units = [\"" + servingUnit + "\"]\n",
 	}
 )

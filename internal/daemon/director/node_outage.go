@@ -11,6 +11,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/answers"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/desired"
 	"github.com/haldir-lb/haldir/internal/daemon/eligibility"
@@ -59,6 +60,7 @@ func (n reloadNode) Outage(ctx context.Context) (outage reload.Outage, err error
 func (d *Director) outage(now time.Time) reload.Outage {
 	v := d.view(now)
 	inputs := d.eligibilityInputs(v)
+	inputs.Answers = answers.Report{} // our config has no part in what the proxy answers, so a rollback wouldn't help
 	facts := inputs.Facts()
 	verdict := pairverdict.Judge(facts)
 	outage := reload.Outage{Exists: !verdict.Served, Services: make(map[string]bool)}

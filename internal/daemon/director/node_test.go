@@ -19,6 +19,7 @@ import (
 	"github.com/haldir-lb/haldir/healthcheck"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
+	"github.com/haldir-lb/haldir/internal/daemon/answers"
 	"github.com/haldir-lb/haldir/internal/daemon/apply/applytest"
 	"github.com/haldir-lb/haldir/internal/daemon/checker"
 	"github.com/haldir-lb/haldir/internal/daemon/clientwatch"
@@ -44,10 +45,11 @@ import (
 type testNode struct {
 	inspection   clientwatch.Inspection                      // of the firewall
 	inspector    func(*config.Config) clientwatch.Inspection // replaces inspection if it is not nil
-	needs        desired.Firewall                            // of a configuration that is not in use yet
-	findNeeds    func(*config.Config) desired.Firewall       // replaces needs if it is not nil
-	reached      atomic.Pointer[[]netip.AddrPort]            // as passed to the last inspection
-	needsDelay   time.Duration                               // how long it takes to find them
+	requestPage  func(context.Context, config.Page, []string) answers.Result
+	needs        desired.Firewall                      // of a configuration that is not in use yet
+	findNeeds    func(*config.Config) desired.Firewall // replaces needs if it is not nil
+	reached      atomic.Pointer[[]netip.AddrPort]      // as passed to the last inspection
+	needsDelay   time.Duration                         // how long it takes to find them
 	testFirewall func(ctx context.Context, running, next *config.Config) (config.Diagnostics, []string)
 
 	verdict      atomic.Value // the string that systemd would show
@@ -288,8 +290,9 @@ func (n *testNode) startDirector() {
 			n.waiting.Store(len(addresses) > 0)
 			return nil
 		},
-		Post:    func(context.Context, string, []byte) error { return applytest.ErrTest },
-		Inspect: n.inspect,
+		Post:        func(context.Context, string, []byte) error { return applytest.ErrTest },
+		Inspect:     n.inspect,
+		RequestPage: n.requestPage,
 		FirewallNeeds: func(_ context.Context, c *config.Config) desired.Firewall {
 			time.Sleep(n.needsDelay)
 			if n.findNeeds != nil {

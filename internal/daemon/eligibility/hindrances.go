@@ -127,7 +127,7 @@ func (f Facts) Objections(r Router, from, to Member) Hindrances {
 	if to.Ineligible.Is(hindrance.LastResort) && from.Priority != vrrp.LastResort {
 		all = append(all, to.Ineligible)
 	}
-	all = slices.Concat(all, f.Losses(r, from, to), f.Risks(r, from, to))
+	all = slices.Concat(all, f.Losses(r, from, to), f.Risks(r, from, to), f.WorseAnswers(r, from, to))
 	if n, _ := f.Node(to.Node); n.TooOld {
 		all = append(all, tooOld)
 	}

@@ -38,13 +38,16 @@ func (p *Procedures) Failover(ctx context.Context, request api.FailoverRequest) 
 		if err != nil {
 			return plan{}, err
 		}
-		ready, problems := s.judgeWith(force).withSuccessor(masters)
+		j := s.judgeWith(force)
+		ready, problems := j.withSuccessor(masters)
 		if force {
 			p.WarnOfLosses(*s, ready)
 		}
-		return plan{
-			give: ready, problems: problems, refused: refused, shutdown: request.Shutdown, linger: request.Linger,
-		}, nil
+		chosen := plan{give: ready, problems: problems, refused: refused, shutdown: request.Shutdown, linger: request.Linger}
+		if !request.Shutdown { // a reboot doesn't wait for the other node to confirm an order
+			chosen.failing = j.answeringWithErrors(ready)
+		}
+		return chosen, nil
 	})
 }
 
@@ -58,6 +61,7 @@ type plan struct {
 	refused    string            // if set, why the whole command is refused
 	shutdown   bool              // the host is shutting down, so this node must not take anything back
 	linger     *api.Milliseconds // replaces the configured linger, unless it's nil
+	failing    []config.VRRP     // those in give whose proxy answers with errors, which by default don't linger
 }
 
 // carryOut runs a failover or failback command. It waits for other operations to finish, calls choose to decide what to
@@ -88,7 +92,7 @@ func (p *Procedures) carryOut(
 		result.Refused = plan.refused
 		return result, nil
 	}
-	endOrder, err := p.orderLinger(ctx, &s, slices.Concat(plan.give, plan.take), s.masterOf, plan.linger)
+	endOrder, err := p.orderPlannedLinger(ctx, &s, plan)
 	if err != nil {
 		return result, err
 	}

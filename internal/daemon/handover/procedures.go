@@ -64,6 +64,8 @@ type Node interface {
 	CopyConnections(ctx context.Context) error
 	// CountConnections counts the open connections to each virtual router's VIPs. The result is keyed by router name.
 	CountConnections(ctx context.Context, routers []config.VRRP) (map[string]linger.Open, error)
+	// AskProxies makes the nodes request their proxies' pages now, and returns the round that will have the results.
+	AskProxies(ctx context.Context) (round int64, err error)
 	// Resign tells the speaker to hand the named virtual routers over to another node. It doesn't wait for the result.
 	Resign(ctx context.Context, routers []string, by peermsg.Initiator) error
 	// Reclaim tells the speaker to preempt the master of the named virtual routers, even though this node handed them

@@ -103,6 +103,9 @@ func (j judge) checkTaking(v config.VRRP) api.Handover {
 	r := j.facts.Router(v.Name) // includes the trackers of the whole sync group
 	master, _ := r.Master()
 	losses = append(losses, j.facts.Risks(r, master, r.At(j.Config.Node))...)
+	losses = append(losses, j.ofGroup(v, func(r eligibility.Router) eligibility.Hindrances {
+		return j.facts.WorseAnswers(r, r.At(master.Node), r.At(j.Config.Node))
+	})...)
 	if len(losses) == 0 {
 		return api.Handover{Router: v.Name}
 	}
@@ -181,10 +184,12 @@ func (j judge) checksPending() bool {
 }
 
 // awaitChecks waits up to checksTimeout until every node that could take over has health check results for its real
-// servers, so that the nodes can be compared. It returns a fresh snapshot, or s if there was nothing to wait for.
+// servers, so that the nodes can be compared. Before that, it gets fresh answers from their proxies. It returns a fresh
+// snapshot, or s if there was nothing to wait for.
 func (p *Procedures) awaitChecks(ctx context.Context, s Snapshot) (Snapshot, error) {
-	if !s.judge().checksPending() {
-		return s, nil
+	s, err := p.awaitAnswers(ctx, s)
+	if err != nil || !s.judge().checksPending() {
+		return s, err
 	}
 	limited, cancel := context.WithTimeout(ctx, checksTimeout)
 	defer cancel()
