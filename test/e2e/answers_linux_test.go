@@ -157,8 +157,9 @@ func TestPlannedStepsCompareWhatHAProxyAnswers(t *testing.T) {
 		t.Fatalf("the result is %+v with the error %v, want a handover without a linger", result, err)
 	}
 	testenv.Must(t, idle.SetDeadline(time.Now().Add(s.Patience)))
-	_, _ = fmt.Fprint(idle, "GET / HTTP/1.0\r\n\r\n")
-	if answer, err := io.ReadAll(idle); !errors.Is(err, syscall.ECONNRESET) {
+	_, writeErr := fmt.Fprint(idle, "GET / HTTP/1.0\r\n\r\n")
+	answer, readErr := io.ReadAll(idle)
+	if err := errors.Join(writeErr, readErr); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("an open connection gets %q and %v, want a reset", answer, err)
 	}
 
