@@ -33,6 +33,7 @@ func TestLingerInOrdinarySetups(t *testing.T) {
 		"maintenance":                     (*lingerPair).entersMaintenance,
 		"only on the command line":        (*lingerPair).lingersOnOrder,
 		"killed while it stops":           (*lingerPair).isKilledWhileItStops,
+		"time is over in a stop":          (*lingerPair).runsOutOfTimeWhileItStops,
 		"time is over":                    (*lingerPair).runsOutOfTime,
 		"successor without linger":        (*lingerPair).hasUnableSuccessor,
 		"with only a port check":          (*lingerPair).onlyTracksAPort,
@@ -313,6 +314,18 @@ func (p *lingerPair) endsBothSides(keysOfOne, keysOfTwo string) {
 	})
 	p.one.awaitNoTraces()
 	p.two.awaitNoTraces()
+}
+
+func (p *lingerPair) runsOutOfTimeWhileItStops() {
+	server := p.one.startTalker(anyAddress)
+	p.start("linger = '3s'", "linger = '3s'")
+	idle := p.open(talkPort, "one")
+	testenv.Must(p.T, p.one.haldir.Stop())
+	p.wantReset(idle)
+	testenv.Await(p.T, "the server to see its sockets close", func() bool {
+		return int(server.aborted.Load()) == len(idle)
+	})
+	p.one.awaitNoTraces()
 }
 
 func (p *lingerPair) runsOutOfTime() {

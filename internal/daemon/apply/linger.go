@@ -126,11 +126,30 @@ func (a *Applier) endLinger(ctx context.Context, w Work, out *Outcome) {
 	}
 	relayErr := a.finishRelays()
 	out.LingerErr = errors.Join(relayErr, out.LingerErr)
+	out.LingerErr = errors.Join(out.LingerErr, a.endLeases(ctx, w.Lingering.Hidden))
 	a.resetStranded(ctx, w)
 	err := a.setLingerRules(w)
 	if out.LingerErr == nil {
 		out.LingerErr = err
 	}
+}
+
+// endLeases ends the leases of the VIPs that no longer linger, but leaves them hidden. Like the removal of a plain
+// local route, that has to come before resetStranded, which spares the sockets of a local address.
+func (a *Applier) endLeases(ctx context.Context, lingering []relay.Hidden) error {
+	hidden := slices.Clone(a.linger.hidden)
+	ended := false
+	for i, h := range hidden {
+		lingers := slices.ContainsFunc(lingering, func(other relay.Hidden) bool { return other.Address == h.Address })
+		if h.Lease != 0 && !lingers {
+			hidden[i].Lease = 0
+			ended = true
+		}
+	}
+	if !ended {
+		return nil
+	}
+	return a.setHidden(ctx, hidden)
 }
 
 // setLingerRules makes the nftables rules for relayed and hidden VIPs match w exactly, adding and removing as needed.
