@@ -12,6 +12,9 @@ import (
 type Proxy struct {
 	Process string   // the name of its program, or empty
 	Ports   []uint16 // its TCP ports, sorted
+	// Listed holds the trackers as the track setting lists them. The digest covers those, so that releases agree on it
+	// even if they watch a proxy differently.
+	Listed []Tracker
 	// Implied lists the settings that the block got from it, as lines of a config.
 	Implied []string
 	// Compare is the setting of that name, or nil if it's missing. Pages follows from it, or from its default.

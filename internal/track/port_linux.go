@@ -13,8 +13,6 @@ import (
 )
 
 const (
-	// PortTimeout is the timeout that a Port check needs to watch a queue for AcceptTimeout.
-	PortTimeout = AcceptTimeout + 3*time.Second
 	// handshakeTimeout is generous, because on loopback the kernel answers immediately unless the queue is full.
 	handshakeTimeout = 300 * time.Millisecond
 	// probeEvery is the shortest time between two empty connections to a healthy server. It's a little under a second, so
@@ -26,6 +24,16 @@ const (
 	// closeTime is how long the server then has to close its side, before we look at its queue instead.
 	closeTime = 100 * time.Millisecond
 )
+
+// patience returns how long a Port check lets clients wait. An operator's fall and every can make that longer.
+func patience(fall int, every time.Duration) time.Duration {
+	return max(AcceptTimeout, time.Duration(fall)*every)
+}
+
+// PortTimeout returns the timeout that a Port check needs to watch a queue for long enough.
+func PortTimeout(fall int, every time.Duration) time.Duration {
+	return patience(fall, every) + fewestReadings*longestPause
+}
 
 // Port passes while a server on this host listens on the target's port and accepts its clients, however slowly.
 type Port struct {
@@ -80,9 +88,11 @@ func handshake(ctx context.Context, t healthcheck.Target) healthcheck.Result {
 func (c *portCheck) judgeQueue(
 	ctx context.Context, began time.Time, t healthcheck.Target, ifEmpty healthcheck.Result,
 ) (result healthcheck.Result, empty bool) {
-	switch queue, err := c.servers.AwaitAccept(ctx, t.Address.Port(), began.Add(AcceptTimeout)); {
+	switch queue, err := c.servers.AwaitAccept(ctx, t.Address.Port(), began.Add(patience(t.Fall, t.Every))); {
 	case err != nil, queue == Empty: // without tcp_diag, the handshake is all the evidence there is
 		return ifEmpty, true
+	case queue == Spared:
+		return healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonConnected, Detail: SparedDetail}, false
 	case queue == Stuck:
 		return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonHangs, Decided: true}, false
 	}
@@ -121,7 +131,7 @@ func (c *portCheck) probe(ctx context.Context, began time.Time, t healthcheck.Ta
 	if err != nil || (here && !c.servers.IsPublished(port)) {
 		return accepting
 	}
-	if reacted, _ := awaitServer(conn, began.Add(AcceptTimeout)); reacted {
+	if reacted, _ := awaitServer(conn, began.Add(patience(t.Fall, t.Every))); reacted {
 		return accepting
 	}
 	const detail = "the server in the container doesn't react"

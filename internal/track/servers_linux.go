@@ -2,6 +2,7 @@ package track
 
 import (
 	"context"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -31,7 +32,36 @@ type Servers struct {
 	// compete for each free slot, so a server that's working through one queue isn't blamed for its others.
 	movedAt   time.Time
 	published map[uint16]publication
+	vips      VIPs
 }
+
+// VIPs tells the checks where this host's clients are.
+type VIPs struct {
+	All []netip.Addr `json:"all,omitempty"`
+	// Exposed lists those whose connections couldn't linger if they moved now.
+	Exposed []netip.Addr `json:"exposed,omitempty"`
+}
+
+// SetVIPs replaces the VIPs. It doesn't block.
+func (s *Servers) SetVIPs(vips VIPs) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.vips = vips
+}
+
+func (s *Servers) currentVIPs() VIPs {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.vips
+}
+
+// HasClients reports whether this host is serving connections to one of its VIPs.
+func (s *Servers) HasClients(ctx context.Context) bool {
+	return tcpconn.Serves(ctx, s.currentVIPs().All)
+}
+
+// SparedDetail explains a check that passes because its queue is Spared.
+const SparedDetail = "the server accepts nobody, but a move would cut the connections that it's serving"
 
 type publication struct {
 	published bool
@@ -46,6 +76,9 @@ const (
 	Empty Queue = iota // nobody was waiting
 	Moved              // the server has accepted a waiting client
 	Stuck              // it hasn't
+	// Spared is like Stuck, but the server keeps the VIP, because it's serving connections that couldn't linger. They'd
+	// be cut, and their clients would fill the other node in turn.
+	Spared
 )
 
 // AwaitAccept watches the accept queue of a port until the server accepts a client, or until the time is up.
@@ -71,6 +104,9 @@ func (s *Servers) AwaitAccept(ctx context.Context, port uint16, until time.Time)
 			return Moved, nil
 		}
 		pause = min(max(shortestPause, readShare*time.Since(readAt)), longestPause)
+	}
+	if tcpconn.Serves(ctx, s.currentVIPs().Exposed) {
+		return Spared, nil
 	}
 	return Stuck, nil
 }

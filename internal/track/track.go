@@ -73,9 +73,8 @@ type Factor struct {
 	// Port is the port that a check of a server on this host goes to. OnlyConnects is true if it needs no answer.
 	Port         uint16
 	OnlyConnects bool
-	// Hangs is true if the tracker is down because the server accepts none of its waiting clients. Recovering is true if
-	// the server has passed a check since, but not yet enough of them.
-	Hangs, Recovering bool
+	// Hangs is true if the tracker went down because the server accepted none of its waiting clients.
+	Hangs bool
 	// Misdirected is true if the server listens for clients, but not where the tracker asks.
 	Misdirected bool
 	// NotLeader is true if the tracker is down only because another node is the leader, or none is. That is no fault.
@@ -266,7 +265,7 @@ func Effective(base uint8, factors []Factor, before EffectivePriority, late bool
 
 	p.Waiting = p.Waiting && !slices.ContainsFunc(factors, Factor.Fails)
 	p.Faulty = slices.ContainsFunc(factors, Factor.faulty)
-	isBroken := func(f Factor) bool { return f.faulty() && !f.Hangs && !f.Recovering }
+	isBroken := func(f Factor) bool { return f.faulty() && !f.Hangs }
 	p.MayServe = p.Faulty && !slices.ContainsFunc(factors, isBroken)
 	p.DownTrackers = hindrance.NamesOf(namesOf(factors, Factor.faulty)...)
 	p.SlowTrackers = hindrance.NamesOf(namesOf(factors, func(f Factor) bool { return f.Slow })...)

@@ -273,7 +273,12 @@ var vrrpKeys = newSection("[[vrrp]]",
 		name:   "track",
 		kind:   custom("[[vrrp.track]]"),
 		traits: omitEmpty | sensitive,
-		value:  valueOf(func(v *config.VRRP) any { return canonicalTrack(v.Track) }),
+		value: valueOf(func(v *config.VRRP) any {
+			if v.Proxy != nil {
+				return canonicalTrack(v.Proxy.Listed)
+			}
+			return canonicalTrack(v.Track)
+		}),
 		parts:  valueOf(func(v *config.VRRP) any { return v.Track }),
 		sample: "[{ check = { port = 80 } }]",
 		form:   "a list of trackers",

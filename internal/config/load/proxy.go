@@ -157,7 +157,8 @@ func (b *vrrpBlock) setProxyDefaults(c *config.Config, mayKeep bool) (implied []
 	if implies("max_pause", quoted(proxyMaxPause), b.Linger > proxyMaxPause) {
 		b.MaxPause = proxyMaxPause
 	}
-	if implies("preempt", "false", !b.has("preempt_delay")) {
+	weighted := slices.ContainsFunc(c.Trackers(b.VRRP), config.Tracker.ChangesPriority) // a weight works by preemption
+	if implies("preempt", "false", !b.has("preempt_delay") && !weighted) {
 		b.Preempt = false
 	}
 	if implies("keep_if_all_down", "true", !c.FollowsLeader(b.VRRP) && mayKeep) {
@@ -172,11 +173,13 @@ func (b *vrrpBlock) addProxyTrackers() {
 	p := b.Proxy
 	loopback := config.Loopback(b.Six() && !b.HasBothFamilies())
 	p.Pages = pagesOf(p, loopback)
+	p.Listed = trackers(b.track)
 	var all []trackBlock
 	adopt := func(ours config.Tracker, same func(trackBlock) bool) *trackBlock {
 		tracker := trackBlock{Tracker: ours, head: b.atKey("proxy"), subject: b.atKey("proxy")}
 		if i := slices.IndexFunc(b.track, func(t trackBlock) bool { return same(t) && !t.Leader }); i >= 0 {
 			tracker = b.track[i]
+			tracker.Check = new(*tracker.Check)
 			b.track = slices.Delete(b.track, i, i+1)
 		}
 		tracker.OfProxy = true
@@ -204,7 +207,7 @@ func (b *vrrpBlock) addProxyTrackers() {
 		})
 		t.Check.Type = track.TypePort
 		t.Check.Options = track.Encode(track.Port{Probe: p.IsWeb(port)})
-		t.Check.Timeout = max(t.Check.Timeout, track.PortTimeout)
+		t.Check.Timeout = max(t.Check.Timeout, track.PortTimeout(t.Check.Fall, t.Check.Every))
 	}
 	b.track = append(all, b.track...)
 	b.VRRP.Track = trackers(b.track)

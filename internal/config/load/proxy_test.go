@@ -3,6 +3,7 @@ package load
 import (
 	"fmt"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -40,6 +41,7 @@ func TestProxyOnlyFillsInWhatTheBlockLeavesOpen(t *testing.T) {
 		`keep_if_all_down = false`: {quick, half, pause, false, false},
 		`units = ["a.service"]`:    {quick, 0, 0, false, true},
 
+		`track = [{ file = "/run/drain", weight = -60 }]`:    {quick, half, pause, true, true},
 		`track = [{ file = "/run/primary", leader = true }]`: {quick, 0, 0, false, false},
 	} {
 		v := loadText(t, withProxy(more), testHost()).VRRP[0]
@@ -54,7 +56,9 @@ func TestProxyOnlyFillsInWhatTheBlockLeavesOpen(t *testing.T) {
 
 func TestTrackAddsToTheTrackersOfAProxy(t *testing.T) {
 	const own = `track = [{ interface = "eth1" }, { process = "haproxy", every = "1s", fall = 5 }, { check = { port = 443 }, fall = 9 }]`
-	all := loadText(t, withProxy(own), testHost()).VRRP[0].Track
+	c := loadText(t, withProxy(own), testHost())
+	checkCanonicalForm(t, c, filepath.Join(t.TempDir(), "haldir.toml"))
+	all := c.VRRP[0].Track
 	names := slicesx.Map(all, config.Tracker.Name)
 	if want := []string{"process haproxy", "port 80", "tcp 127.0.0.1:443", "interface eth1"}; !slices.Equal(names, want) {
 		t.Fatalf("the trackers are %q, want %q", names, want)

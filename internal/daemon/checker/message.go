@@ -1,6 +1,9 @@
 package checker
 
-import "github.com/haldir-lb/haldir/healthcheck"
+import (
+	"github.com/haldir-lb/haldir/healthcheck"
+	"github.com/haldir-lb/haldir/internal/track"
+)
 
 // The kinds of messages between the director process and the checker. They go from the checker to the director unless
 // the comment says otherwise.
@@ -32,6 +35,8 @@ type Targets struct {
 	Known map[string]healthcheck.Verdict `json:"known,omitempty"`
 	// Trackers holds the IDs of the targets that are trackers rather than checks of real servers.
 	Trackers map[string]bool `json:"trackers,omitempty"`
+	// VIPs is only set if a tracker checks a server on this host.
+	VIPs track.VIPs `json:"vips,omitzero"`
 }
 
 // Verdicts holds the current verdict of every health check, by target ID.

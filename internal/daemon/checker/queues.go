@@ -17,7 +17,7 @@ type queues struct {
 	// These are the methods of track.Servers outside tests. They can be slow, so they run in the background after a check
 	// has failed, and their results apply to the next ones.
 	awaitAccept func(ctx context.Context, port uint16, until time.Time) (track.Queue, error)
-	isPublished func(port uint16) bool
+	hasClients  func(context.Context) bool
 
 	mu    sync.Mutex
 	ports map[uint16]*portQueue
@@ -25,11 +25,12 @@ type queues struct {
 
 // portQueue is what's known about a port on which checks have failed.
 type portQueue struct {
-	watching  bool
-	until     time.Time // when the next failure is due at the latest; nothing here applies after that
-	waitsFrom time.Time // since when clients have been waiting without being accepted; zero if none are
-	movedAt   time.Time // when the server last accepted a waiting client
-	direct    bool      // the server itself listens on the port, rather than docker-proxy
+	watching   bool
+	until      time.Time // when the next failure is due at the latest; nothing here applies after that
+	waitsFrom  time.Time // since when clients have been waiting without being accepted; zero if none are
+	movedAt    time.Time // when the server last accepted a waiting client
+	hasClients bool      // the host is serving other connections
+	spared     bool      // see track.Spared
 }
 
 // review returns the result that counts for a tracker's failed check.
@@ -65,13 +66,16 @@ func (q *queues) review(
 	// The tracker should go down when AcceptTimeout is over, or when its own settings say so if that's later.
 	furtherChecks := time.Duration(t.Fall-1) * max(t.Every, t.Timeout)
 	switch {
-	case turnedAway && known.direct: // as a rate limit does
+	case turnedAway && known.hasClients: // as nginx does at its limit
 		return alive
 	case turnedAway:
 	case now.Sub(known.movedAt) <= max(t.Every, t.Timeout):
 		alive.Detail = "the server is busy with other clients"
 		return alive
 	case known.waitsFrom.IsZero():
+	case known.spared:
+		alive.Detail = track.SparedDetail
+		return alive
 	case now.Sub(known.waitsFrom)+furtherChecks < track.AcceptTimeout:
 		return healthcheck.Result{Outcome: healthcheck.Moot, Reason: failure.Reason}
 	default:
@@ -83,16 +87,17 @@ func (q *queues) review(
 // watch keeps p up to date until its queue is empty or its checks have stopped failing.
 func (q *queues) watch(ctx context.Context, port uint16, p *portQueue, timedOut bool) {
 	if !timedOut {
-		direct := !q.isPublished(port)
+		hasClients := q.hasClients(ctx)
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		p.direct, p.watching = direct, false
+		p.hasClients, p.watching = hasClients, false
 		return
 	}
-	for watching := true; watching; {
-		queue, err := q.awaitAccept(ctx, port, time.Now().Add(track.AcceptTimeout))
+	for watching := true; watching; { // short watches, so that the result is there before the tracker goes down
+		queue, err := q.awaitAccept(ctx, port, time.Now())
 		now := time.Now()
 		q.mu.Lock()
+		p.spared = queue == track.Spared
 		if queue == track.Moved {
 			p.movedAt, p.waitsFrom = now, now
 		}

@@ -24,31 +24,33 @@ func TestChecksForLifeOnlyFailWhileNobodyIsAccepted(t *testing.T) {
 	page := target("127.0.0.1:80", "http", healthcheck.HTTP{}, time.Second)
 	remote := target("192.0.2.11:80", "http", anyStatus, time.Second)
 	const timeout, closed, hangs = healthcheck.ReasonTimeout, healthcheck.ReasonClosed, healthcheck.ReasonHangs
-	const never, slowly = 0, 1900 * time.Millisecond
+	const never, watch, slowly = 0, 750 * time.Millisecond, 1900 * time.Millisecond
 	tests := map[string]struct {
 		target    healthcheck.Target
 		reason    healthcheck.Reason
 		queue     track.Queue // Moved stands for one client every 1.9 s
-		published bool
+		clients   bool
 		downAfter time.Duration
 		downWith  healthcheck.Reason
 	}{
-		"a slow server":                 {life, timeout, track.Moved, false, never, ""},
-		"its port":                      {port, timeout, track.Moved, false, never, ""},
-		"a hung server":                 {life, timeout, track.Stuck, false, 3 * time.Second, hangs},
-		"a full port":                   {port, timeout, track.Stuck, false, 2700 * time.Millisecond, hangs},
-		"a server that doesn't answer":  {life, timeout, track.Empty, false, 3 * time.Second, timeout},
-		"a firewall":                    {port, timeout, track.Empty, false, 900 * time.Millisecond, timeout},
-		"a rate limit":                  {life, closed, track.Empty, false, never, ""},
-		"a dead server in a container":  {life, closed, track.Empty, true, 3 * time.Second, closed},
-		"a slow server's health page":   {page, timeout, track.Moved, false, 3 * time.Second, timeout},
-		"a slow server on another host": {remote, timeout, track.Moved, false, 3 * time.Second, timeout},
+		"a slow server":                      {life, timeout, track.Moved, false, never, ""},
+		"its port":                           {port, timeout, track.Moved, false, never, ""},
+		"a hung server":                      {life, timeout, track.Stuck, false, 3 * time.Second, hangs},
+		"a full port":                        {port, timeout, track.Stuck, false, 2700 * time.Millisecond, hangs},
+		"a server that doesn't answer":       {life, timeout, track.Empty, false, 3 * time.Second, timeout},
+		"a firewall":                         {port, timeout, track.Empty, false, 900 * time.Millisecond, timeout},
+		"a full server without a linger":     {life, timeout, track.Spared, false, never, ""},
+		"a full port without a linger":       {port, timeout, track.Spared, false, never, ""},
+		"a server that turns the check away": {life, closed, track.Empty, true, never, ""},
+		"one that turns everybody away":      {life, closed, track.Empty, false, 3 * time.Second, closed},
+		"a slow server's health page":        {page, timeout, track.Moved, false, 3 * time.Second, timeout},
+		"a slow server on another host":      {remote, timeout, track.Moved, false, 3 * time.Second, timeout},
 	}
 	for name, test := range tests {
 		synctest.Test(t, func(t *testing.T) {
-			q := &queues{ports: map[uint16]*portQueue{}, isPublished: func(uint16) bool { return test.published }}
-			q.awaitAccept = func(ctx context.Context, _ uint16, until time.Time) (track.Queue, error) {
-				wait := map[track.Queue]time.Duration{track.Moved: slowly, track.Stuck: time.Until(until)}
+			q := &queues{ports: map[uint16]*portQueue{}, hasClients: func(context.Context) bool { return test.clients }}
+			q.awaitAccept = func(ctx context.Context, _ uint16, _ time.Time) (track.Queue, error) {
+				wait := map[track.Queue]time.Duration{track.Moved: slowly, track.Stuck: watch, track.Spared: watch}
 				select {
 				case <-time.After(wait[test.queue]):
 				case <-ctx.Done():

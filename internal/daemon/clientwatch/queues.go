@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
@@ -31,7 +32,7 @@ const longWait = time.Second
 type queueWatch struct {
 	queues   map[tcpconn.Listener]queue // those that weren't empty in the last inspection
 	nextRead time.Time                  // the earliest time to list the connections again
-	// overloaded lists the ports whose servers keep clients waiting, but still accept them.
+	// overloaded lists the ports whose servers keep clients waiting, unless that counts as an outage.
 	overloaded []uint16
 	hung       map[string][]string // see doctor.Ports.Hung; by block name
 }
@@ -48,7 +49,7 @@ type queue struct {
 }
 
 // examine returns an entry for each block and port whose clients had to wait to be accepted in this inspection and the
-// last. It's Closed if the server has accepted none of them, and otherwise Doubtful. It ignores errors, because
+// last. It's Closed for an outage, and otherwise Doubtful. It ignores errors, because
 // without tcp_diag the trackers are all the evidence there is.
 func (w *queueWatch) examine(ctx context.Context, now time.Time, c *config.Config) []doctor.ClientPort {
 	w.overloaded, w.hung = nil, nil
@@ -65,7 +66,8 @@ func (w *queueWatch) examine(ctx context.Context, now time.Time, c *config.Confi
 	if !slices.ContainsFunc(slices.Collect(maps.Values(loads)), hasLongWait) {
 		w.nextRead = now.Add(queueShare * time.Since(began))
 	}
-	return w.judge(c, queueReading{queues: queues, loads: loads})
+	serves := sync.OnceValue(func() bool { return tcpconn.Serves(ctx, c.VIPs()) })
+	return w.judge(c, queueReading{queues: queues, loads: loads, serves: serves})
 }
 
 // overload returns an error with a remedy if the last call of examine found a server that can't keep up.
@@ -84,6 +86,7 @@ func hasLongWait(l *tcpconn.Load) bool { return l.Waited >= longWait }
 type queueReading struct {
 	queues tcpconn.Queues
 	loads  map[tcpconn.Listener]*tcpconn.Load
+	serves func() bool // see tcpconn.Serves; only called if a queue is stuck
 }
 
 // judge compares a reading with the queues of the last inspection, remembers it, and returns what examine does.
@@ -121,32 +124,20 @@ func (w *queueWatch) judge(c *config.Config, r queueReading) (all []doctor.Clien
 	})
 	for _, l := range waiting {
 		q := w.queues[l]
-		if !q.hangs {
-			w.overloaded = slicesx.Include(w.overloaded, l.Port)
-		}
+		// A move would cut the connections of a server that's only full. If that's declared as a proxy, its tracker decides.
+		serves := q.hangs && r.serves()
 		for _, block := range q.blocks {
-			all = append(all, describeQueue(block, l.Port, q.hangs))
-			if q.hangs && r.mayMove(c, block) {
+			isTracked := func(v config.VRRP) bool { return v.Name == block && slices.Contains(doctor.TrackedPorts(c, v), l.Port) }
+			isOutage := q.hangs && (!serves || slices.ContainsFunc(c.Blocks(), isTracked))
+			all = append(all, describeQueue(block, l.Port, isOutage))
+			if !isOutage {
+				w.overloaded = slicesx.Include(w.overloaded, l.Port)
+			} else if !serves {
 				w.hung[block] = slicesx.Include(w.hung[block], doctor.PortName(l.Port, "tcp"))
 			}
 		}
 	}
 	return all
-}
-
-// mayMove reports whether a block's VIPs can leave a server that accepts nobody. It may only be full, so that takes a
-// linger unless there are no connections to lose.
-func (r queueReading) mayMove(c *config.Config, block string) bool {
-	lingers := func(v config.VRRP) bool { return v.Name == block && v.Linger > 0 }
-	if slices.ContainsFunc(c.VRRP, lingers) {
-		return true
-	}
-	for l, load := range r.loads {
-		if load.Accepted > 0 && !doctor.IsAdministrative(c, l.Port) {
-			return false
-		}
-	}
-	return true
 }
 
 // waitingBlocks returns the names of the blocks that have clients in the accept queue of a port. It leaves out blocks

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -39,6 +40,8 @@ func (d *database) inspectQueues(idle time.Duration) (states []doctor.ClientPort
 		testenv.Must(d, err)
 		r.loads, err = r.queues.ReadLoads(d.Context())
 		testenv.Must(d, err)
+		serves := tcpconn.Serves(d.Context(), []netip.Addr{netip.MustParseAddr("192.0.2.100")})
+		r.serves = func() bool { return serves }
 	})
 	d.inspector.queues.overloaded = nil
 	for _, load := range r.loads {
@@ -46,16 +49,15 @@ func (d *database) inspectQueues(idle time.Duration) (states []doctor.ClientPort
 	}
 	c, _ := tracking("tcp", "", 8404)
 	c.Services = nil
-	c.VRRP[0].Linger = d.linger
 	for _, p := range d.inspector.queues.judge(c, r) {
 		states = append(states, p.State)
 	}
 	return states
 }
 
-func TestServerThatAcceptsNobodyIsAnOutage(t *testing.T) {
+func TestServerThatAcceptsNobodyIsAnOutageUnlessItHasClients(t *testing.T) {
 	const vip = "192.0.2.100"
-	hangs := []doctor.ClientPortState{doctor.Closed}
+	hangs, unclear := []doctor.ClientPortState{doctor.Closed}, []doctor.ClientPortState{doctor.Doubtful}
 	// atLimit leaves one connection open on a port, and a client waiting on port 80.
 	atLimit := func(port uint16) func(*database) {
 		return func(d *database) {
@@ -85,8 +87,8 @@ func TestServerThatAcceptsNobodyIsAnOutage(t *testing.T) {
 			before:  func(d *database) { d.dial(vip + ":80"); d.dial(vip + ":80") },
 			between: func(d *database) { _ = d.accept(80).Close() },
 		},
-		"at its limit":             {before: atLimit(80), want: hangs},
-		"at a limit for all ports": {before: atLimit(5432), want: hangs},
+		"at its limit":             {before: atLimit(80), want: unclear},
+		"at a limit for all ports": {before: atLimit(5432), want: unclear},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -103,7 +105,7 @@ func TestServerThatAcceptsNobodyIsAnOutage(t *testing.T) {
 			if got := d.inspectQueues(inspectEvery); !slices.Equal(got, test.want) {
 				t.Errorf("the stuck queues are %v, want %v", got, test.want)
 			}
-			if err := d.inspector.queues.overload(); err != nil {
+			if err := d.inspector.queues.overload(); (err != nil) != slices.Equal(test.want, unclear) {
 				t.Errorf("the overload is %v", err)
 			}
 		})
@@ -128,22 +130,22 @@ func TestServerHangsUntilItAcceptsTheClientsThatWereReset(t *testing.T) {
 	}
 }
 
-// A server that accepts nobody may only be full, and a move without a linger would cut all of its clients off.
-func TestServerWithClientsOnlyLosesTheVIPWithALinger(t *testing.T) {
+// A server that accepts nobody may only be full, and a move would cut all of its clients off.
+func TestServerWithClientsOnlyLosesTheVIPOnceItIgnoresThem(t *testing.T) {
 	d := newDatabase(t)
-	d.dial("192.0.2.100:80")
-	d.accept(80)
-	d.dial("192.0.2.100:80")
+	client := d.dial("192.0.2.100:8404")
+	d.accept(8404)
+	d.dial("192.0.2.100:8404")
 	d.inspectQueues(0)
-	d.inspectQueues(inspectEvery)
-	if hung := d.inspector.queues.hung; len(hung) > 0 {
-		t.Errorf("without a linger, the hung ports are %v", hung)
+	if got := d.inspectQueues(inspectEvery); !slices.Contains(got, doctor.Closed) || len(d.inspector.queues.hung) > 0 {
+		t.Errorf("the tracked port is %v, and the hung ports are %v", got, d.inspector.queues.hung)
 	}
-	d.linger = time.Minute
-	d.inspectQueues(inspectEvery)
-	if len(d.inspector.queues.hung) == 0 {
-		t.Error("with a linger, no port counts as hung")
-	}
+	_, err := client.Write([]byte("GET"))
+	testenv.Must(t, err)
+	testenv.Await(t, "the server to count as hung", func() bool {
+		d.inspectQueues(inspectEvery)
+		return len(d.inspector.queues.hung) > 0
+	})
 }
 
 func TestQueueThatMovesSlowlyIsAnOverload(t *testing.T) {

@@ -14,7 +14,6 @@ import (
 
 // database is a master with a tracker for port 8404, which also listens on 80, 5432 and 9100.
 type database struct {
-	linger time.Duration // of its block, for inspectQueues
 	*testing.T
 	node, client *testenv.Netns
 	listeners    map[uint16]net.Listener

@@ -3,6 +3,7 @@ package director
 import (
 	"cmp"
 	"maps"
+	"net/netip"
 	"slices"
 	"strconv"
 	"time"
@@ -173,6 +174,7 @@ type checkerLink struct {
 	trials   requests[checker.TrialResult]
 	sent     *desired.Probes          // the targets last sent; nil forces syncChecker to send them again
 	timeouts map[string]time.Duration // the trackers' timeouts that were raised after a load spike, as last sent
+	exposed  []netip.Addr             // see track.VIPs; as last sent
 	hurried  map[string]time.Time     // until when each target runs at the faster rate; see hurryTest
 }
 
@@ -180,15 +182,18 @@ type checkerLink struct {
 func (d *Director) syncChecker() {
 	probes := d.health.probes
 	timeouts := d.elections.Trackers.Timeouts
-	if d.checker.sent == probes && maps.Equal(d.checker.timeouts, timeouts) {
+	vips := d.lingers.vips
+	if d.checker.sent == probes && maps.Equal(d.checker.timeouts, timeouts) && slices.Equal(d.checker.exposed, vips.Exposed) {
 		return
 	}
 	d.checker.sent = probes
 	d.checker.timeouts = timeouts
+	d.checker.exposed = vips.Exposed
 	targets := checker.Targets{
 		Targets:  slices.Concat(probes.Targets, probes.VIPProbes),
 		Known:    d.health.verdicts,
 		Trackers: probes.Tracked,
+		VIPs:     vips,
 	}
 	for i := range targets.Targets {
 		t := &targets.Targets[i]

@@ -2,21 +2,21 @@ package linger
 
 import (
 	"maps"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
 	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
-// A server that accepts no new clients either hangs or is at its connection limit, and it loses the VIP in both cases.
-// We don't decide which it is. Its connections linger for as long as it serves them, and we reset the ones it doesn't.
+// A server that accepts no new clients either hangs or is at its connection limit, and it loses the VIP in both cases
+// if it can linger. Its connections stay for as long as it serves them, and we reset the ones it doesn't.
 
 const (
-	// shortRequest is the size up to which a working server has room to read a request. It leaves a larger one unread on
-	// purpose while its backend isn't ready.
-	shortRequest = 4096
 	// quietTime is how long a server that has ignored a short request must do nothing at all before the linger ends.
 	quietTime = time.Second
 	// shortestIdle is the least time for which a server may leave all of its connections idle, whatever the linger is.
@@ -54,7 +54,7 @@ func (w *ServerWatch) See(now time.Time, all []tcpconn.Flow) (expired []tcpconn.
 		last, known := before[f.Connection]
 		next := flow{transferred: f.Transferred}
 		progressed := known && f.Transferred != last.transferred
-		short := f.Unread <= shortRequest
+		short := f.IsShort()
 		switch {
 		case f.Accepted && f.Unread == 0:
 		case !progressed && !last.waitingSince.IsZero():
@@ -105,4 +105,23 @@ func (l Linger) whileServed(s vipFacts) time.Time {
 	}
 	until := timex.Later(l.Until, activeAt.Add(max(s.router.Linger, shortestIdle)))
 	return timex.Earlier(until, l.Since.Add(config.MaxLinger))
+}
+
+// Exposed returns the VIPs whose connections couldn't linger for long if this node handed them over now.
+func (s State) Exposed(v nodeview.View) (all []netip.Addr) {
+	reports := readReports(v)
+	for i := range v.Routers {
+		router := &v.Routers[i]
+		for _, ip := range router.VIPs() {
+			_, prepared := s.Addresses[ip]
+			relaysLong := func(r report) bool { return r.long }
+			if !prepared || !slices.ContainsFunc(liveAt(withExpiry(reports[ip], router), v.Now), relaysLong) {
+				all = append(all, ip)
+			}
+		}
+	}
+	for _, block := range v.Config.Anycast {
+		all = append(all, block.Block().VIPs()...)
+	}
+	return all
 }

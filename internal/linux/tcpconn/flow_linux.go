@@ -3,6 +3,7 @@ package tcpconn
 import (
 	"context"
 	"net/netip"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -32,4 +33,33 @@ func Flows(ctx context.Context, addresses []netip.Addr) ([]Flow, error) {
 		return f, true
 	})
 	return all, describeListing(err)
+}
+
+// shortRequest is the size up to which a working server has room to read a request. It leaves a larger one unread on
+// purpose while its backend isn't ready.
+const shortRequest = 4096
+
+// IsShort reports whether whatever the program has yet to read is no more than a short request.
+func (f Flow) IsShort() bool { return f.Unread <= shortRequest }
+
+// Serves reports whether this host has open connections at some addresses, and isn't ignoring them. That's the case if
+// it has just used one, or has no short request waiting. An operator's SSH session doesn't count.
+func Serves(ctx context.Context, addresses []netip.Addr) bool {
+	const sshPort, recently = 22, time.Second
+	if len(addresses) == 0 {
+		return false
+	}
+	flows, _ := Flows(ctx, addresses) // without the list, we know of none
+	var open, ignores bool
+	for _, f := range flows {
+		if !f.Accepted || f.Local.Port() == sshPort {
+			continue
+		}
+		if f.SinceSent < recently || (f.Unread == 0 && f.SinceReceived < recently) {
+			return true
+		}
+		open = true
+		ignores = ignores || (f.Unread > 0 && f.IsShort() && f.SinceReceived >= recently)
+	}
+	return open && !ignores
 }

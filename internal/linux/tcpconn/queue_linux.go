@@ -61,9 +61,6 @@ type Load struct {
 	// Waiting has an entry for each local address that has connections in the accept queue. It's true if one of their
 	// clients is still connected or has sent data, which sets it apart from a port scan.
 	Waiting map[netip.Addr]bool
-
-	// Accepted is the number of connections that the server has accepted and not yet closed, except on loopback.
-	Accepted int
 }
 
 // ReadLoads returns the Load of each listener that has connections. It keeps no accepted socket in memory, because a
@@ -95,9 +92,5 @@ func (l *Load) add(s nldump.Socket) {
 			l.Oldest = c
 			l.Waited = s.SinceSent
 		}
-		return
-	}
-	if !s.Local.Addr().IsLoopback() { // a tracker's own connection isn't a client
-		l.Accepted++
 	}
 }
