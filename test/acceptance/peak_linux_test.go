@@ -31,7 +31,8 @@ func (r recipe) swingsInAPeak() bool {
 	return r.movesInAPeak() && r.router().Preempt && r.router().PreemptDelay == 0
 }
 
-// movesInAPeak reports whether a busy proxy fails its check. It doesn't if the check only looks for a hang.
+// movesInAPeak reports whether a busy proxy fails its check. A check that only looks for a hang passes for as long as
+// the proxy accepts clients, and the crowd frees places often enough for that.
 func (r recipe) movesInAPeak() bool {
 	var options healthcheck.HTTP
 	anyAnswer := r.check().Options.Decode(&options) == nil && slices.Contains(options.Expect.Status, healthcheck.AnyStatus)

@@ -24,8 +24,9 @@ const (
 	slowAnswer = 1500 * time.Millisecond
 )
 
-// backlog returns how many connections wait for a server. A proxy needs room for a peak. The backlog is short in the
-// slow guest, and if host.hang fills it, because the time for that counts as a part of the outage.
+// backlog returns how many connections wait for a server. A proxy has room for a peak, so that its clients are served
+// in order and their wait has a bound; test/proxies covers a queue that overflows. The backlog is short in the slow
+// guest, and if host.hang fills it, because the time for that counts as a part of the outage.
 func (r recipe) backlog() int {
 	filled := r.hangs && !r.findsHangs()
 	if r.balances() || filled {

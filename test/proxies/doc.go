@@ -1,0 +1,3 @@
+// Package proxies has only tests. They put real proxies on a pair through faults and planned steps, and judge haldir
+// by what the clients get.
+package proxies
