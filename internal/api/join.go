@@ -18,6 +18,14 @@ const TokenLife = 15 * time.Minute
 type TokenRequest struct {
 	// Machines lists nodes by name, and real servers by address or name.
 	Machines []string `json:"machines"`
+	// Ports are those that haldir init has opened on this node, which the nodes that join then open too.
+	Ports Ports `json:"ports,omitzero"`
+}
+
+// Ports lists port numbers by protocol.
+type Ports struct {
+	TCP []uint16 `json:"tcp,omitempty"` // the TCP ports
+	UDP []uint16 `json:"udp,omitempty"` // the UDP ports
 }
 
 // TokenResult is the answer to a TokenRequest.
@@ -45,8 +53,9 @@ type Applicant struct {
 type Welcome struct {
 	From       string        `json:"from"` // the node that answers
 	RealServer bool          `json:"real_server,omitempty"`
-	Files      []config.Text `json:"files"`         // the config, haldir.toml first
-	Key        string        `json:"key,omitempty"` // the text of pair.key; only for a node
+	Files      []config.Text `json:"files"`          // the config, haldir.toml first
+	Key        string        `json:"key,omitempty"`  // the text of pair.key; only for a node
+	Ports      Ports         `json:"ports,omitzero"` // from the TokenRequest; only for a node
 }
 
 // Bearer is the other end of a connection that has proved that it has a token.
@@ -57,7 +66,8 @@ type Bearer struct {
 
 // Admitter handles requests from machines that have a token.
 type Admitter interface {
-	// TLS returns the configuration for a connection with the token that has this ID. It fails unless that's pending.
+	// TLS returns the configuration for a connection with the token that has this ID. It fails if that has expired
+	// or been revoked.
 	TLS(tokenID string) (*tls.Config, error)
 	// Admit returns the machine's files. The machine can ask again until it calls Spend.
 	Admit(Bearer, Applicant) (Welcome, error)

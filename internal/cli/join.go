@@ -79,11 +79,11 @@ func (c *joinCommand) run(ctx context.Context, address, typed string) error {
 	if err != nil {
 		return usage(err)
 	}
-	joined, err := setup.Accept(source.File{Path: site.Path, Node: c.config.Node}, welcome)
+	joined, err := setup.Accept(source.File{Path: site.Path, Node: c.config.Node}, token, welcome)
 	if err != nil {
 		return usage(err)
 	}
-	startup, err := examineJoined(ctx, joined.Config, welcome.RealServer)
+	startup, err := examineJoined(ctx, joined.Config, welcome)
 	if err != nil {
 		return usage(err)
 	}
@@ -126,11 +126,11 @@ func (c *joinCommand) token(address, typed string) (secret.Token, error) {
 }
 
 // examineJoined checks this host with the config that it has received.
-func examineJoined(ctx context.Context, cfg *config.Config, isRealServer bool) (*setup.Startup, error) {
+func examineJoined(ctx context.Context, cfg *config.Config, welcome api.Welcome) (*setup.Startup, error) {
 	ctx, stop := interruptible(ctx)
 	defer stop()
-	if !isRealServer {
-		return setup.ExamineNode(ctx, cfg, preflight.Listen(ctx, cfg, false /* ownAdverts */))
+	if !welcome.RealServer {
+		return setup.ExamineNode(ctx, cfg, welcome.Ports, preflight.Listen(ctx, cfg, false /* ownAdverts */))
 	}
 	host, err := realserver.ReadHost()
 	if err != nil {

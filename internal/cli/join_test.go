@@ -67,7 +67,8 @@ func TestJoinedRealServerIsSetUpAsWithTheWholeConfig(t *testing.T) {
 		if len(whole.Services) == 0 {
 			continue
 		}
-		got, want := realserverCluster(read(admission.RealServerConfig(whole))), realserverCluster(whole)
+		sent := read(admission.RealServerConfig(whole))
+		got, want := realserverCluster(read(admission.RealServerConfig(sent))), realserverCluster(whole)
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got\n%+v\nwant\n%+v", name, got, want)
 		}

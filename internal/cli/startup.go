@@ -91,6 +91,9 @@ func (s *starter) agrees(startup *setup.Startup) bool {
 			Commands: manual,
 		})
 	}
+	for _, step := range startup.Firewall.OptionalSteps() {
+		printStep(s.stdout, "\nOptional:", step)
+	}
 	printStep(s.stdout, "\nTo", setup.Step{What: "finish, haldir will run:", Commands: startup.Commands()})
 	if s.yes {
 		return true

@@ -31,16 +31,19 @@ the same host name, or change the name in priority and reload. A real server can
 you add it to the pool. To give it a new VIP, edit the config and join it again before you
 reload.
 
-A token works once for each of its machines, for 15 minutes or until haldir restarts. Until
-then, guard a node's token like the pair key. A new token replaces the machine's earlier one.`,
+A token works once for each of its machines, for 15 minutes or until haldir restarts or the
+pair key changes. Until then, guard a node's token like the pair key. A new token revokes the
+one that this node has issued for the machine before, also for that token's other machines.`,
 		Example: "  haldir token web2\n  haldir token 192.0.2.11 192.0.2.12",
-		RunE:    func(cmd *cobra.Command, machines []string) error { return c.run(cmd.Context(), machines) },
+		RunE: func(cmd *cobra.Command, machines []string) error {
+			return c.run(cmd.Context(), api.TokenRequest{Machines: machines})
+		},
 	}
 	return withFlags(cmd, c.addSocket, c.addJSON)
 }
 
-func (c *tokenCommand) run(ctx context.Context, machines []string) error {
-	result, err := c.client().Token(ctx, api.TokenRequest{Machines: machines})
+func (c *tokenCommand) run(ctx context.Context, request api.TokenRequest) error {
+	result, err := c.client().Token(ctx, request)
 	if err != nil {
 		return requestError(err)
 	}

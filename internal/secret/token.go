@@ -13,14 +13,27 @@ import (
 type Token struct{ key Key }
 
 const (
-	// tokenLength makes 120 random bits. Anyone who sees a handshake can try guesses offline, so fewer won't do.
+	// tokenLength makes 119 random bits and one for the role. Anyone who sees a handshake can try guesses offline.
 	tokenLength   = 24
 	tokenGroup    = 4
 	tokenAlphabet = "abcdefghijklmnopqrstuvwxyz234567" // that of rand.Text, in lowercase
 )
 
-// NewToken generates a token.
-func NewToken() Token { return Token{Key{Secret: Text(strings.ToLower(rand.Text()[:tokenLength]))}} }
+// NewToken generates a token for real servers, or else for nodes.
+func NewToken(forRealServers bool) Token {
+	for {
+		t := Token{Key{Secret: Text(strings.ToLower(rand.Text()[:tokenLength]))}}
+		if t.ForRealServers() == forRealServers {
+			return t
+		}
+	}
+}
+
+// ForRealServers returns the role, which is the top bit of the first letter. It's part of the token because real servers
+// share one, so any of them could answer in the node's place.
+func (t Token) ForRealServers() bool {
+	return strings.IndexByte(tokenAlphabet, t.key.Secret[0]) < len(tokenAlphabet)/2
+}
 
 // ParseToken reads what Reveal returns.
 func ParseToken(text string) (Token, error) {

@@ -65,11 +65,16 @@ func TestJoinChangesNothingUnlessEverythingFits(t *testing.T) {
 	web3 := s.server("web3").plug("ens18", "lan", "192.0.2.4/24")
 	example := testenv.Page(t, "etc/haldir.toml")
 	web2.Write(testsite.ConfigPath, example, 0o644)
-	token := invitation.FindStringSubmatch(web1.runLogged("haldir init 192.0.2.100 web2 --yes"))[3]
+	web1.Write("/etc/haldir/pair.key", secret.NewKey(), 0o600)
+	started := web1.runLogged("haldir init 192.0.2.100 web2 --yes")
+	if !strings.Contains(started, "can control the other") {
+		t.Error("haldir init doesn't warn about the key that it has found")
+	}
+	token := invitation.FindStringSubmatch(started)[3]
 	join := "haldir join 192.0.2.2 " + token
 
 	web2.expectUnchanged(join[:len(join)-1], "isn't a token")
-	web2.expectUnchanged("haldir join 192.0.2.2 "+secret.NewToken().Reveal(), "doesn't know this token")
+	web2.expectUnchanged("haldir join 192.0.2.2 "+secret.NewToken(false).Reveal(), "doesn't know this token")
 	web2.expectUnchanged("haldir join 192.0.2.4 "+token, "can't reach TCP port 9513")
 	dropping := web3.Listen(":9513")
 	go func() {
@@ -97,7 +102,7 @@ func TestJoinChangesNothingUnlessEverythingFits(t *testing.T) {
 	if got, want := web2.run(files), web1.run(files); got != want || !strings.Contains(out, "Nothing has been started") {
 		t.Errorf("web2 has\n%s\nwant\n%s", got, want)
 	}
-	web2.expectUnchanged(join, "doesn't know this token")
+	web2.expectUnchanged(join, "192.0.2.3 has already used this token")
 	web2.followSteps(s.initSteps(strings.ReplaceAll(out, "\r", "")))
 	web2.expectUnchanged(join, "already running")
 	web1.await("haldir events | grep join | grep -om1 192.0.2.3", "192.0.2.3")

@@ -85,7 +85,7 @@ func (c *Contact) dial(ctx context.Context) (net.Conn, error) {
 	_ = conn.Close()
 	alert, ok := errors.AsType[*net.OpError](err)
 	if (ok && alert.Op == "remote error") || errors.Is(err, secret.ErrOtherKey) {
-		return nil, dialError(fmt.Sprintf("%s doesn't know this token: it's mistyped, used or expired%s",
+		return nil, dialError(fmt.Sprintf("%s doesn't know this token: it's mistyped, expired or revoked%s",
 			c.host, phrase.Remedy("run haldir token there with this node's name or this real server's address")))
 	}
 	return nil, dialError(fmt.Sprintf("the connection to %s broke off: %v%s",

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/doctor"
@@ -13,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/peermsg"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
+	"github.com/haldir-lb/haldir/ipvsctl"
 )
 
 // Opening has the commands that open this host's firewall for a config. They include what's already open.
@@ -22,6 +24,8 @@ type Opening struct {
 	Commands []string
 	// Manual has the commands for other firewalls, whose rules only the operator can save.
 	Manual []string
+	// Optional has the commands for ports that the config uses, but that may not be meant for everyone.
+	Optional []string
 
 	traffic []string // what the commands are for
 	// closing returns the chains that close a path.
@@ -46,10 +50,50 @@ func (o *Opening) open(traffic, ifname string, ipv6 bool, matches ...firewall.Ma
 	}
 }
 
+// offer opens the matches that are wanted, and leaves the others to the operator.
+func (o *Opening) offer(traffic, ifname string, ipv6 bool, wanted []firewall.Match, matches ...firewall.Match) {
+	path := firewall.Path{Interface: ifname, IPv6: ipv6}
+	for _, m := range matches {
+		if slices.Contains(wanted, m) {
+			o.open(traffic, ifname, ipv6, m)
+			continue
+		}
+		for _, b := range o.closing(path) {
+			if command := b.Command(path, m).String(); !slices.Contains(slices.Concat(o.Commands, o.Manual), command) {
+				o.Optional = slicesx.Include(o.Optional, command)
+			}
+		}
+	}
+}
+
+// OptionalSteps returns a step with the optional commands, if there are any.
+func (o *Opening) OptionalSteps() []Step {
+	if len(o.Optional) == 0 {
+		return nil
+	}
+	return []Step{{"The config also uses these ports, for trackers or the connection sync. Only open those that your " +
+		"clients or the other node need, and if you can, only for them:", o.Optional}}
+}
+
+// OpenPorts returns the ports that haldir init opens, even if its config doesn't declare them for clients.
+func (p *Plan) OpenPorts() api.Ports {
+	ports := api.Ports{TCP: p.Ports, UDP: slices.Clone(p.UDPPorts)}
+	if p.Sync != "" {
+		ports.UDP = append(ports.UDP, ipvsctl.DefaultSyncPort)
+	}
+	return ports
+}
+
+func toPorts(protocol string, ports []uint16) []firewall.Match {
+	return slicesx.Map(ports, func(port uint16) firewall.Match { return firewall.ToPort(protocol, port) })
+}
+
 const forClients = "your clients"
 
-// openNode adds what a node needs, apart from the ports of a real server that runs on it.
-func (o *Opening) openNode(cfg *config.Config) {
+// openNode adds what a node needs, apart from the ports of a real server that runs on it. A tracker may check an
+// admin port and the sync is unauthenticated, so those ports are optional unless haldir init has chosen them.
+func (o *Opening) openNode(cfg *config.Config, chosen api.Ports) {
+	wanted := slices.Concat(toPorts("tcp", chosen.TCP), toPorts("udp", chosen.UDP))
 	blocks := slicesx.Filter(cfg.VRRP, config.VRRP.RunsHere)
 	for _, v := range blocks {
 		for _, router := range v.Routers() {
@@ -60,11 +104,14 @@ func (o *Opening) openNode(cfg *config.Config) {
 		}
 	}
 	if sync := cfg.Sync; sync != nil {
-		o.open("the connection sync", sync.Interface, sync.Group.Is6(), firewall.ToPort("udp", sync.Port))
+		o.offer("the connection sync", sync.Interface, sync.Group.Is6(), wanted, firewall.ToPort("udp", sync.Port))
 	}
 	for _, v := range blocks {
 		for _, router := range v.Routers() {
-			o.open(forClients, v.Interface, router.Six(), trackedPorts(cfg, v)...)
+			if v.Proxy != nil {
+				o.open(forClients, v.Interface, router.Six(), toPorts("tcp", v.Proxy.Ports)...)
+			}
+			o.offer(forClients, v.Interface, router.Six(), wanted, trackedPorts(cfg, v)...)
 		}
 		for _, s := range cfg.ServicesOf(v.Name) {
 			for _, listen := range s.Listen {

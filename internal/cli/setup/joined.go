@@ -14,6 +14,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/config/load"
 	"github.com/haldir-lb/haldir/internal/config/source"
 	"github.com/haldir-lb/haldir/internal/daemon/admission"
+	"github.com/haldir-lb/haldir/internal/secret"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
 )
 
@@ -23,8 +24,12 @@ type Joined struct {
 	files  []config.Text // in the order in which to write them
 }
 
-// Accept checks a node's answer against this host. It changes nothing.
-func Accept(here source.File, welcome api.Welcome) (*Joined, error) {
+// Accept checks a node's answer against the token and this host. It changes nothing.
+func Accept(here source.File, token secret.Token, welcome api.Welcome) (*Joined, error) {
+	if welcome.RealServer != token.ForRealServers() {
+		return nil, fmt.Errorf("the answer is for another kind of machine than the token is, so a host that has this "+
+			"token may be posing as the node%s", phrase.Remedy("see SECURITY.md, and get a token for this host alone"))
+	}
 	if len(welcome.Files) == 0 {
 		return nil, fmt.Errorf("%s has sent no config", welcome.From)
 	}
@@ -35,6 +40,10 @@ func Accept(here source.File, welcome api.Welcome) (*Joined, error) {
 	options := here.Options(!welcome.RealServer)
 	options.Ahead = true
 	cfg, err := load.Texts(placed, options)
+	if err == nil && welcome.RealServer { // another real server may have answered, so take no script or other setting
+		placed = []config.Text{{Name: placed[0].Name, Text: admission.RealServerConfig(cfg)}}
+		cfg, err = load.Texts(placed, options)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w\nThat's the config from %s. Either fix this host, or change the config there and "+
 			"reload it. Then repeat this command", err, welcome.From)

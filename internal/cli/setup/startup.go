@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/haldir-lb/haldir/internal/api"
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/config/keepalived"
 	"github.com/haldir-lb/haldir/internal/config/load"
@@ -35,8 +36,9 @@ type Startup struct {
 	mask             []Step // masks keepalived, if that's necessary
 }
 
-// ExamineNode reads this host's firewall, and tries the config's trackers. It changes nothing.
-func ExamineNode(ctx context.Context, cfg *config.Config, segment preflight.Segment) (*Startup, error) {
+// ExamineNode reads this host's firewall, and tries the config's trackers. It changes nothing. chosen is from
+// Plan.OpenPorts, if haldir init has just written the config.
+func ExamineNode(ctx context.Context, cfg *config.Config, chosen api.Ports, segment preflight.Segment) (*Startup, error) {
 	host, err := load.HostAddresses()
 	if err != nil {
 		return nil, err
@@ -44,7 +46,8 @@ func ExamineNode(ctx context.Context, cfg *config.Config, segment preflight.Segm
 	servers := findServers(cfg, host, isServer)
 	s := &Startup{isNode: true, mask: maskKeepalived(os.DirFS("/"), cfg.VIPs())}
 	s.isServer = slices.ContainsFunc(servers, func(own ownServer) bool { return !own.service.NAT() })
-	if s.Firewall, err = readFirewall(ctx, func(o *Opening) { o.openNode(cfg); o.openServers(servers) }); err != nil {
+	s.Firewall, err = readFirewall(ctx, func(o *Opening) { o.openNode(cfg, chosen); o.openServers(servers) })
+	if err != nil {
 		return nil, err
 	}
 
@@ -142,6 +145,7 @@ func (s *Startup) Steps(site Site) []Step {
 		steps = append(steps, Step{"Open the firewall for " + phrase.And(s.Firewall.traffic) + ". " +
 			"Skip a port that you've already opened the way you want:", rules})
 	}
+	steps = append(steps, s.Firewall.OptionalSteps()...)
 	start := Step{"Have haldir set up this real server, now and at every boot:", s.enable()}
 	flags := site.flags()
 	if flags != "" {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/linux/firewall"
 	"github.com/haldir-lb/haldir/internal/preflight"
 )
@@ -23,7 +25,7 @@ func TestFirewallCommandsForNAT(t *testing.T) {
 		"ufw route allow in on eth1 out on eth0 from 10.1.0.0/24 port 8080 proto tcp",
 	}
 	o := Opening{closing: ufw}
-	o.openNode(loadText(t, p.Config(), "web1"))
+	o.openNode(loadText(t, p.Config(), "web1"), p.OpenPorts())
 	if !slices.Equal(o.Commands, want) || o.Program != "ufw" {
 		t.Errorf("got %q for %q, want %q", o.Commands, o.Program, want)
 	}
@@ -33,12 +35,35 @@ func TestFirewallCommandsOpenBothProtocolsForDNS(t *testing.T) {
 	p := choose(t, "192.0.2.100 web2 --port 53 --real 192.0.2.11", testHost())
 	ufw := func(firewall.Path) []firewall.Blocker { return []firewall.Blocker{{Program: "ufw"}} }
 	o := Opening{closing: ufw}
-	o.openNode(loadText(t, p.Config(), "web1"))
+	o.openNode(loadText(t, p.Config(), "web1"), p.OpenPorts())
 	got := o.Commands
 	for _, protocol := range []string{"tcp", "udp"} {
 		if want := "ufw allow in on eth0 to any port 53 proto " + protocol; !slices.Contains(got, want) {
 			t.Errorf("%q lacks %q", got, want)
 		}
+	}
+}
+
+func TestOnlyDeclaredOrChosenPortsAreOpened(t *testing.T) {
+	cfg := loadText(t, `
+[[vrrp]]
+name = "web"
+interface = "eth0"
+router_id = 100
+priority = { web1 = 150, web2 = 100 }
+addresses = ["192.0.2.100/24"]
+proxy = { ports = [80] }
+track = [{ check = { port = 8404 } }, { check = { port = 25 } }]
+`, "web2")
+	cfg.Sync = &config.ConnectionSync{Interface: "eth0", Port: 8848}
+	o := Opening{closing: func(firewall.Path) []firewall.Blocker { return []firewall.Blocker{{Program: "ufw"}} }}
+	o.openNode(cfg, api.Ports{TCP: []uint16{25}})
+	const allow = "ufw allow in on eth0 to any port "
+	if want := []string{allow + "80 proto tcp", allow + "25 proto tcp"}; !slices.Equal(o.Commands[2:], want) {
+		t.Errorf("runs %q, want %q", o.Commands[2:], want)
+	}
+	if want := []string{allow + "8848 proto udp", allow + "8404 proto tcp"}; !slices.Equal(o.Optional, want) {
+		t.Errorf("prints %q, want %q", o.Optional, want)
 	}
 }
 

@@ -37,18 +37,25 @@ type Desk struct {
 	pending map[string]*invitation // by the token's ID
 }
 
-// invitation is a pending token.
+// invitation is a token. It stays until it expires, so that a machine learns if another host has used it.
 type invitation struct {
 	tls         *tls.Config
 	until       time.Time
 	realServers bool
-	// machines has the node names or addresses that haven't joined yet. Once one of them has asked for its files, its
-	// value is the address that it asked from, and nobody else can use the token under that name.
-	machines map[string]netip.Addr
+	key         secret.Text // the pair key's file when the token was issued
+	ports       api.Ports
+	machines    map[string]*use // by node name or address
+}
+
+// use says how far a machine has got with a token.
+type use struct {
+	from    netip.Addr // where it has first asked from; nobody else can use the token under its name
+	fetched bool       // it has got its files
+	spent   bool       // it has saved them
 }
 
 // Issue returns a token for the real servers in the request and another one for the nodes, so that a real server can't
-// get the pair key. These replace any earlier tokens for the same machines. by names the operator.
+// get the pair key. These revoke every earlier token that names one of the machines. by names the operator.
 func (d *Desk) Issue(request api.TokenRequest, by string) (result api.TokenResult, err error) {
 	c, _ := d.Config()
 	nodes, servers, err := classify(c, d.editedConfig, request.Machines)
@@ -63,9 +70,9 @@ func (d *Desk) Issue(request api.TokenRequest, by string) (result api.TokenResul
 		if len(i.Machines) == 0 {
 			continue
 		}
-		token := secret.NewToken()
+		token := secret.NewToken(i.RealServers)
 		i.Token, i.Until, i.Address = token.Reveal(), d.Now().Add(api.TokenLife), contactAddress(c, own, i)
-		if err := d.add(token, i); err != nil {
+		if err := d.add(token, i, request.Ports); err != nil {
 			return result, err
 		}
 		d.Record(journal.Event{Kind: journal.KindOperator, Subject: "token", To: strings.Join(i.Machines, " "), By: by})
@@ -74,19 +81,23 @@ func (d *Desk) Issue(request api.TokenRequest, by string) (result api.TokenResul
 	return result, nil
 }
 
-func (d *Desk) add(token secret.Token, i api.Invitation) error {
+func (d *Desk) add(token secret.Token, i api.Invitation, ports api.Ports) error {
 	secured, err := token.TLS()
+	if err != nil {
+		return err
+	}
+	key, err := d.KeyFile()
 	if err != nil {
 		return err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	added := &invitation{tls: secured, until: i.Until, realServers: i.RealServers, machines: map[string]netip.Addr{}}
+	added := &invitation{
+		tls: secured, until: i.Until, realServers: i.RealServers, key: key, ports: ports, machines: map[string]*use{},
+	}
 	for _, machine := range i.Machines {
-		added.machines[machine] = netip.Addr{}
-		for _, earlier := range d.pending {
-			delete(earlier.machines, machine)
-		}
+		added.machines[machine] = new(use)
+		maps.DeleteFunc(d.pending, func(_ string, earlier *invitation) bool { return earlier.machines[machine] != nil })
 	}
 	if d.pending == nil {
 		d.pending = make(map[string]*invitation)
@@ -120,17 +131,22 @@ func (d *Desk) editedConfig() (*config.Config, error) {
 	return edited, nil
 }
 
-// find returns a pending token, after dropping those that have expired or are used up. The caller must hold d.mu.
+// find returns a token, unless it has expired or the pair key has changed. The caller must hold d.mu.
 func (d *Desk) find(tokenID string) (*invitation, error) {
 	now := d.Now()
-	maps.DeleteFunc(d.pending, func(_ string, i *invitation) bool { return len(i.machines) == 0 || !now.Before(i.until) })
-	if i := d.pending[tokenID]; i != nil {
-		return i, nil
+	maps.DeleteFunc(d.pending, func(_ string, i *invitation) bool { return !now.Before(i.until) })
+	i := d.pending[tokenID]
+	if i == nil {
+		return nil, errNotPending
 	}
-	return nil, errNotPending
+	if key, err := d.KeyFile(); err != nil || key != i.key {
+		delete(d.pending, tokenID)
+		return nil, errNotPending
+	}
+	return i, nil
 }
 
-var errNotPending = errors.New("the token has expired or has been used")
+var errNotPending = errors.New("the token has expired or has been revoked")
 
 // TLS implements api.Admitter.
 func (d *Desk) TLS(tokenID string) (*tls.Config, error) {
@@ -150,26 +166,39 @@ func (d *Desk) Admit(b api.Bearer, who api.Applicant) (api.Welcome, error) {
 	if err != nil {
 		return api.Welcome{}, err
 	}
-	prepare := d.welcomeNode
+	var welcome api.Welcome
 	if i.realServers {
-		prepare = d.welcomeRealServer
+		welcome, err = d.welcomeRealServer()
+	} else {
+		welcome, err = d.welcomeNode(i)
 	}
-	welcome, err := prepare()
 	if err != nil {
 		return api.Welcome{}, err
 	}
 	welcome.From = c.Node
-	d.Record(journal.Event{Kind: journal.KindOperator, Subject: "join", To: names[0], By: b.From.String()})
+	if d.noteFetch(i, names) { // repeats could push everything else out of the journal
+		d.Record(journal.Event{Kind: journal.KindOperator, Subject: "join", To: names[0], By: b.From.String()})
+	}
 	return welcome, nil
 }
 
-func (d *Desk) welcomeNode() (api.Welcome, error) {
+// noteFetch notes that a machine gets its files, and reports whether that's the first time.
+func (d *Desk) noteFetch(i *invitation, names []string) (isFirst bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, name := range names {
+		isFirst = isFirst || !i.machines[name].fetched
+		i.machines[name].fetched = true
+	}
+	return isFirst
+}
+
+func (d *Desk) welcomeNode(i *invitation) (api.Welcome, error) {
 	c, err := d.settledConfig()
 	if err != nil {
 		return api.Welcome{}, err
 	}
-	key, err := d.KeyFile()
-	return api.Welcome{Files: c.Texts, Key: string(key)}, err
+	return api.Welcome{Files: c.Texts, Key: string(i.key), Ports: i.ports}, nil
 }
 
 func (d *Desk) welcomeRealServer() (api.Welcome, error) {
@@ -190,7 +219,7 @@ func (d *Desk) Spend(b api.Bearer, who api.Applicant) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, name := range names {
-		delete(i.machines, name)
+		i.machines[name].spent = true
 	}
 	return nil
 }
@@ -205,34 +234,45 @@ func (d *Desk) claim(c *config.Config, b api.Bearer, who api.Applicant) (*invita
 	}
 	names, err := i.namesOf(c, who)
 	if err != nil {
-		return nil, nil, err
+		if len(i.waiting()) > 0 {
+			return nil, nil, err
+		}
+		names = i.invited() // the error describes the config, and a spent token only gets the warning
 	}
 	for _, name := range names {
-		if first := i.machines[name]; first.IsValid() && first != b.From {
+		if first := i.machines[name]; first.spent || (first.from.IsValid() && first.from != b.From) {
 			return nil, nil, api.Invalid("a host at %s has already used this token as %s, and got its files%s",
-				first, name, phrase.Remedyf("if you know why, run haldir token %s on %s; if not, see SECURITY.md",
+				first.from, name, phrase.Remedyf("if you know why, run haldir token %s on %s; if not, see SECURITY.md",
 					name, c.Node))
 		}
 	}
 	for _, name := range names {
-		i.machines[name] = b.From
+		i.machines[name].from = b.From
 	}
 	return i, names, nil
 }
 
+func (i *invitation) invited() []string { return slices.Sorted(maps.Keys(i.machines)) }
+
+// waiting returns the machines that haven't joined yet.
+func (i *invitation) waiting() []string {
+	return slicesx.Filter(i.invited(), func(name string) bool { return !i.machines[name].spent })
+}
+
 // namesOf returns the applicant's entries in i.machines, or explains why it has none.
 func (i *invitation) namesOf(c *config.Config, who api.Applicant) ([]string, error) {
-	waiting := slices.Sorted(maps.Keys(i.machines))
+	invited := i.invited()
 	isNode := slices.Contains(c.Nodes(), who.Name)
 	if !i.realServers {
 		if !mayBeNode(c, who.Name) {
+			likely := append(i.waiting(), invited...)[0]
 			return nil, api.Invalid("this host is called %q, but the config's nodes are %s%s", who.Name,
 				phrase.And(c.Nodes()), phrase.Remedyf("if this is %s, run hostnamectl set-hostname %[1]s; "+
-					"otherwise fix priority on %s, reload, and run haldir token there", waiting[0], c.Node))
+					"otherwise fix priority on %s, reload, and run haldir token there", likely, c.Node))
 		}
-		if !slices.Contains(waiting, who.Name) {
+		if !slices.Contains(invited, who.Name) {
 			return nil, api.Invalid("this token is for %s, but this host is %q%s",
-				phrase.And(waiting), who.Name, phrase.Remedyf("run haldir token %s on %s", who.Name, c.Node))
+				phrase.And(invited), who.Name, phrase.Remedyf("run haldir token %s on %s", who.Name, c.Node))
 		}
 		return []string{who.Name}, nil
 	}
@@ -242,9 +282,9 @@ func (i *invitation) namesOf(c *config.Config, who api.Applicant) ([]string, err
 			who.Name, phrase.Remedyf("use the token for %s, which sets up its server too", who.Name))
 	}
 	addresses := slicesx.Map(who.Addresses, netip.Addr.String)
-	names := slicesx.Filter(waiting, func(address string) bool { return slices.Contains(addresses, address) })
+	names := slicesx.Filter(invited, func(address string) bool { return slices.Contains(addresses, address) })
 	if len(names) == 0 {
-		return nil, api.Invalid("this token is for %s, but this host has %s%s", phrase.Few(waiting),
+		return nil, api.Invalid("this token is for %s, but this host has %s%s", phrase.Few(invited),
 			phrase.Few(addresses), phrase.Remedyf("run haldir token with this host's address on %s", c.Node))
 	}
 	return names, nil

@@ -38,6 +38,8 @@ type testDesk struct {
 	*Desk
 	now         time.Time
 	unconfirmed bool
+	key         secret.Text
+	events      []journal.Event
 }
 
 func newDesk(t *testing.T) *testDesk {
@@ -46,11 +48,11 @@ func newDesk(t *testing.T) *testDesk {
 	own := func(ifname, prefix string) load.HostAddress {
 		return load.HostAddress{Interface: net.Interface{Name: ifname}, Prefix: netip.MustParsePrefix(prefix)}
 	}
-	d := &testDesk{T: t}
+	d := &testDesk{T: t, key: "the key"}
 	d.Desk = &Desk{
 		Config:  func() (*config.Config, bool) { return c, d.unconfirmed },
 		Edited:  func() (*config.Config, error) { return c, nil },
-		KeyFile: func() (secret.Text, error) { return "the key", nil },
+		KeyFile: func() (secret.Text, error) { return d.key, nil },
 		Addresses: func() ([]load.HostAddress, error) {
 			return []load.HostAddress{
 				own("docker0", "172.17.0.1/16"), own("eth1", "10.1.0.1/24"), own("eth1", "10.1.0.2/24"),
@@ -58,7 +60,7 @@ func newDesk(t *testing.T) *testDesk {
 			}, nil
 		},
 		Now:    func() time.Time { return d.now },
-		Record: func(journal.Event) {},
+		Record: func(e journal.Event) { d.events = append(d.events, e) },
 	}
 	return d
 }
@@ -71,6 +73,9 @@ func (d *testDesk) issue(machines ...string) (bearers []api.Bearer, addresses []
 	for _, i := range result.Invitations {
 		token, err := secret.ParseToken(i.Token)
 		testenv.Must(d.T, err)
+		if token.ForRealServers() != i.RealServers {
+			d.Errorf("the token for %s has the wrong role", i.Machines)
+		}
 		bearers = append(bearers, api.Bearer{TokenID: token.ID(), From: netip.MustParseAddr("192.0.2.3")})
 		addresses = append(addresses, i.Address)
 	}
@@ -122,12 +127,52 @@ func TestTokenWorksOncePerMachine(t *testing.T) {
 
 	d.admit(elsewhere, lvs3)
 	testenv.Must(t, d.Spend(elsewhere, lvs3))
-	d.expectGone("after both have joined", b)
+	d.expectRefusal("after both have joined", elsewhere, lvs3)
+	if len(d.events) != 3 {
+		t.Errorf("want one event for the token and one for each node, got %+v", d.events)
+	}
+}
+
+func TestSpentTokenOnlySaysWhoUsedIt(t *testing.T) {
+	d := newDesk(t)
+	bearers, _ := d.issue("lvs2")
+	thief := api.Bearer{TokenID: bearers[0].TokenID, From: netip.MustParseAddr("192.0.2.66")}
+	d.admit(thief, lvs2)
+	testenv.Must(t, d.Spend(thief, lvs2))
+	_, err := d.TLS(thief.TokenID)
+	testenv.Must(t, err)
+	for _, who := range []api.Applicant{lvs2, {Name: "lvs9"}} {
+		welcome, err := d.Admit(bearers[0], who)
+		if err == nil || !strings.Contains(err.Error(), "192.0.2.66 has already used") || welcome.Files != nil {
+			t.Errorf("%s got %+v and %v", who.Name, welcome, err)
+		}
+	}
+	d.now = d.now.Add(api.TokenLife)
+	d.expectGone("after its time", thief)
+}
+
+func TestNewKeyRevokesTokens(t *testing.T) {
+	d := newDesk(t)
+	bearers, _ := d.issue("rs1", "lvs2")
+	d.key = "the next key"
+	d.expectGone("after a rotation", bearers[0])
+	d.expectRefusal("on an open connection", bearers[1], lvs2)
+}
+
+func TestNodeLearnsThePortsFromInit(t *testing.T) {
+	d := newDesk(t)
+	result, err := d.Issue(api.TokenRequest{Machines: []string{"lvs2"}, Ports: api.Ports{UDP: []uint16{53}}}, "root")
+	testenv.Must(t, err)
+	token, err := secret.ParseToken(result.Invitations[0].Token)
+	testenv.Must(t, err)
+	if got := d.admit(api.Bearer{TokenID: token.ID()}, lvs2).Ports; len(got.UDP) != 1 {
+		t.Errorf("got %+v", got)
+	}
 }
 
 func TestTokenExpiresOrIsReplaced(t *testing.T) {
 	d := newDesk(t)
-	first, _ := d.issue("lvs2")
+	first, _ := d.issue("lvs2", "lvs3")
 	second, _ := d.issue("lvs2")
 	d.expectGone("after a new token", first[0])
 	d.now = d.now.Add(api.TokenLife - time.Second)

@@ -1,0 +1,67 @@
+package setup
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/haldir-lb/haldir/internal/api"
+	"github.com/haldir-lb/haldir/internal/config"
+	"github.com/haldir-lb/haldir/internal/config/source"
+	"github.com/haldir-lb/haldir/internal/secret"
+	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+)
+
+const withScript = `
+[[vrrp]]
+name = "web"
+interface = "lo"
+router_id = 100
+priority = { web1 = 150, web2 = 100 }
+addresses = ["192.0.2.100/24"]
+notify.any = { url = "https://example.org/planted" }
+
+[[service]]
+name = "web"
+listen = ["192.0.2.100:80"]
+forward = "dr"
+check = { type = "exec", command = ["/bin/true", "planted"] }
+real = [{ address = "192.0.2.11" }]
+`
+
+func welcomeFor(realServer bool) api.Welcome {
+	files := []config.Text{{Name: "haldir.toml", Text: withScript}, {Name: "planted.toml"}}
+	return api.Welcome{From: "web1", RealServer: realServer, Files: files, Key: secret.NewKey()}
+}
+
+func TestTokenDecidesTheRole(t *testing.T) {
+	here := source.File{Path: filepath.Join(t.TempDir(), "haldir.toml"), Node: "web2"}
+	for _, realServer := range []bool{true, false} {
+		_, err := Accept(here, secret.NewToken(realServer), welcomeFor(!realServer))
+		if err == nil || !strings.Contains(err.Error(), "posing") {
+			t.Errorf("with a token for real servers %v, the other answer gets %v", realServer, err)
+		}
+	}
+}
+
+func TestRealServerOnlyTakesVIPsAndServices(t *testing.T) {
+	here := source.File{Path: filepath.Join(t.TempDir(), "haldir.toml"), Node: "rs1"}
+	joined, err := Accept(here, secret.NewToken(true), welcomeFor(true))
+	testenv.Must(t, err)
+	testenv.Must(t, joined.Write())
+	files, err := os.ReadDir(here.Folder())
+	testenv.Must(t, err)
+	if text := read(here.Path); len(files) != 1 || strings.Contains(text, "planted") || !strings.Contains(text, ":80") {
+		t.Errorf("it wrote %v, with\n%s", files, text)
+	}
+}
+
+func TestKeptKeyBecomesPrivate(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "haldir.toml")
+	key := secret.NewKey()
+	write(t, KeyPath(path), key)
+	testenv.Must(t, install([]config.Text{{Name: KeyPath(path), Text: key}, {Name: path}}))
+	_, err := secret.ReadKeys(filepath.Dir(path))
+	testenv.Must(t, err)
+}
