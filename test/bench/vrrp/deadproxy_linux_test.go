@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
+
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -54,16 +56,25 @@ vrrp_instance web {
 `
 )
 
-// BenchmarkDeadProxy measures the outage when the master's HAProxy dies. Each run has a fresh pair, and the programs
-// take turns, so that they meet the same conditions.
+// BenchmarkDeadProxy measures the outage when the master or its HAProxy dies. Each run has a fresh pair, and the
+// programs take turns, so that they meet the same conditions.
 func BenchmarkDeadProxy(b *testing.B) {
 	haldir, keepalived := needsBoth(b)
 	deaths := []struct {
 		name string
-		die  func(*testenv.Process)
+		die  death
 	}{
-		{"is killed", killTree},
-		{"gets SIGTERM", func(p *testenv.Process) { testenv.Must(b, syscall.Kill(p.PID, syscall.SIGTERM)) }},
+		{"the master's HAProxy is killed", func(_ *testenv.Netns, p *testenv.Process) { killTree(p) }},
+		{"the master's HAProxy gets SIGTERM", func(_ *testenv.Netns, p *testenv.Process) {
+			testenv.Must(b, syscall.Kill(p.PID, syscall.SIGTERM))
+		}},
+		{"the master crashes", func(lan *testenv.Netns, _ *testenv.Process) {
+			lan.Do(b, func() {
+				port, err := netlink.LinkByName("web1")
+				testenv.Must(b, err)
+				testenv.Must(b, netlink.LinkSetNoMaster(port))
+			})
+		}},
 	}
 	for b.Loop() {
 		for _, death := range deaths {
@@ -76,11 +87,14 @@ func BenchmarkDeadProxy(b *testing.B) {
 					return n.startKeepalived(keepalived)
 				}))
 			}
-			what := fmt.Sprintf("outage when the master's HAProxy %s, %d runs: p50 / p99 / max", death.name, len(ours))
-			record(what, "ms", quantiles(ours), quantiles(theirs), "a fifth of keepalived's")
+			what := fmt.Sprintf("outage when %s, %d runs: p50 / p99 / max", death.name, len(ours))
+			record(what, "ms", quantiles(ours), quantiles(theirs), "a fifth of keepalived's for a dead proxy")
 		}
 	}
 }
+
+// death makes the master fail, given the switch and its proxy.
+type death func(lan *testenv.Netns, proxy *testenv.Process)
 
 // killTree differs from Process.Kill in that it doesn't suspend the processes first, which would add to the outage.
 func killTree(p *testenv.Process) {
@@ -144,7 +158,7 @@ func (n proxyHost) startKeepalived(binary string) *testenv.Process {
 }
 
 // deadProxyOutage returns the time from the client's last answer from web1 to its first one from web2.
-func deadProxyOutage(b *testing.B, die func(*testenv.Process), start func(proxyHost) *testenv.Process) time.Duration {
+func deadProxyOutage(b *testing.B, die death, start func(proxyHost) *testenv.Process) time.Duration {
 	lan, client := testenv.NewNetns(b), testenv.NewNetns(b)
 	lan.Plug(b, client, testenv.Cable{Switch: "lan", Port: "client", Interface: "eth0", Address: "192.0.2.7/24"})
 	var proxies []*testenv.Process
@@ -186,7 +200,7 @@ func deadProxyOutage(b *testing.B, die func(*testenv.Process), start func(proxyH
 	})
 	letRun(300 * time.Millisecond)
 	died := time.Now()
-	die(proxies[0])
+	die(lan, proxies[0])
 	requests.Wait()
 	if last.IsZero() || first.Before(died) {
 		b.Fatal("the VIP moved too early or not at all: use an idle machine")

@@ -23,6 +23,7 @@ const (
 	handoverAfter = 500 * time.Millisecond
 
 	withLinger = `linger = "30s"`
+	withProxy  = `proxy = { process = "haproxy", ports = [80] }`
 
 	haproxyConfig = `global
   maxconn 100
@@ -42,11 +43,11 @@ func BenchmarkProxy(b *testing.B) {
 	haldir, keepalived := needsBoth(b)
 	for b.Loop() {
 		n := drills(20)
-		p := newProxyPair(b, haldir, noKeepalived, withLinger)
+		p := newProxyPair(b, haldir, noKeepalived, withProxy)
 		ours := p.handoversUnderLoad(n)
 		ratios := p.lingerRatios(drills(7))
 		p.end()
-		p = newProxyPair(b, haldir, keepalived, withLinger)
+		p = newProxyPair(b, haldir, keepalived, "")
 		theirs := p.handoversUnderLoad(n)
 		p.end()
 
@@ -87,7 +88,7 @@ func newProxyPair(b *testing.B, haldir, keepalived, keys string) *pair {
 func newProxyPairAt(b *testing.B, interval time.Duration, haldir, keepalived, keys string) *pair {
 	b.Helper()
 	haproxy := testenv.Program(b, "haproxy", "haproxy")
-	spec := pairSpec(interval, withPreemption)
+	spec := pairSpec(interval, keys != withProxy) // the quick start doesn't preempt
 	spec.Lab.Extra = keys
 	spec.Client.UDP = 100 // only to see which node serves
 	p := newPairOf(b, spec, haldir, keepalived)
