@@ -18,8 +18,8 @@ const (
 	// probeEvery is the shortest time between two empty connections to a healthy server. It's a little under a second, so
 	// that the checks' jitter doesn't skip one.
 	probeEvery = 900 * time.Millisecond
-	// holdTime is how long an empty connection stays open. A server waits for a request, but docker-proxy doesn't if its
-	// container is dead.
+	// holdTime is how long an empty connection to a published port stays open. A server waits for a request, but
+	// docker-proxy doesn't if its container is dead.
 	holdTime = 100 * time.Millisecond
 	// closeTime is how long the server then has to close its side, before we look at its queue instead.
 	closeTime = 100 * time.Millisecond
@@ -53,27 +53,35 @@ type portCheck struct {
 
 	mu       sync.Mutex
 	passedAt time.Time // when the last probe began, if it passed
-	closes   bool      // the server has been seen to close an empty connection
+	listener *listener // nil while the port is closed
+}
+
+// listener is what the probes have learned about the program on a port since it was opened.
+type listener struct {
+	published bool // it's docker-proxy
+	closes    bool // it has closed an empty connection
 }
 
 var accepting = healthcheck.Result{Outcome: healthcheck.Pass, Reason: healthcheck.ReasonConnected}
 
-func (c *portCheck) check(ctx context.Context, now time.Time, t healthcheck.Target) healthcheck.Result {
+func (c *portCheck) check(ctx context.Context, now time.Time, t healthcheck.Target) (result healthcheck.Result) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	result := handshake(ctx, t)
-	switch listens := result.Outcome == healthcheck.Pass; {
-	case !listens && result.Reason != healthcheck.ReasonTimeout:
-	case !listens || !c.Probe:
-		result, _ = c.judgeQueue(ctx, now, t, result)
-	case now.Sub(c.passedAt) < probeEvery:
-		return result
-	default:
-		result = c.probe(ctx, now, t)
+	if c.Probe && now.Sub(c.passedAt) >= probeEvery {
+		dialer := net.Dialer{Timeout: handshakeTimeout, KeepAlive: -1}
+		if conn, err := dialer.DialContext(ctx, "tcp", t.Address.String()); err == nil { // otherwise see below
+			if result = c.probe(ctx, now, t, conn.(*net.TCPConn)); result.Outcome == healthcheck.Pass {
+				c.passedAt = now
+			}
+			return result
+		}
 	}
-	c.passedAt = time.Time{}
-	if result.Outcome == healthcheck.Pass {
-		c.passedAt = now
+	result = handshake(ctx, t)
+	if result.Reason == healthcheck.ReasonRefused {
+		c.listener, c.passedAt = nil, time.Time{}
+	}
+	if result.Reason == healthcheck.ReasonTimeout || (result.Outcome == healthcheck.Pass && !c.Probe) {
+		result, _ = c.judgeQueue(ctx, now, t, result)
 	}
 	return result
 }
@@ -99,36 +107,34 @@ func (c *portCheck) judgeQueue(
 	return accepting, false
 }
 
-// probe opens a connection, sends nothing, and closes its own side. Every web server then closes the connection too,
+// probe sends nothing on a new connection, and closes its own side. Every web server then closes the connection too,
 // without logging it or asking a backend, whether it expects HTTP, TLS or the PROXY protocol.
-func (c *portCheck) probe(ctx context.Context, began time.Time, t healthcheck.Target) healthcheck.Result {
-	dialer := net.Dialer{Timeout: handshakeTimeout, KeepAlive: -1}
-	opened, err := dialer.DialContext(ctx, "tcp", t.Address.String())
-	if err != nil { // the queue has just filled up, or the server has just exited, which the next handshake will show
-		result, _ := c.judgeQueue(ctx, began, t, healthcheck.Result{Outcome: healthcheck.Moot})
-		return result
-	}
-	conn := opened.(*net.TCPConn)
+func (c *portCheck) probe(
+	ctx context.Context, began time.Time, t healthcheck.Target, conn *net.TCPConn,
+) healthcheck.Result {
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-
 	port := t.Address.Port()
-	if reacted, closed := awaitServer(conn, time.Now().Add(holdTime)); closed && c.servers.IsPublished(port) {
-		return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonClosed, Detail: "through docker-proxy"}
-	} else if reacted {
-		return accepting
+	if c.listener == nil {
+		c.listener = &listener{published: c.servers.Publishes(port)}
+	}
+	if c.listener.published {
+		if _, closed := awaitServer(conn, time.Now().Add(holdTime)); closed {
+			const detail = "through docker-proxy"
+			return healthcheck.Result{Outcome: healthcheck.Fail, Reason: healthcheck.ReasonClosed, Detail: detail}
+		}
 	}
 	_ = conn.CloseWrite() // an error shows up in the next read
 	if reacted, _ := awaitServer(conn, time.Now().Add(closeTime)); reacted {
-		c.closes = true
+		c.listener.closes = true
 		return accepting
 	}
-	if result, empty := c.judgeQueue(ctx, began, t, accepting); !empty || !c.closes {
+	if result, empty := c.judgeQueue(ctx, began, t, accepting); !empty || !c.listener.closes {
 		return result
 	}
 	// The connection was accepted, unless it went to a container, whose queue we can't see.
 	here, err := tcpconn.EndsHere(ctx, conn.LocalAddr().(*net.TCPAddr).AddrPort(), port)
-	if err != nil || (here && !c.servers.IsPublished(port)) {
+	if err != nil || (here && !c.listener.published) {
 		return accepting
 	}
 	if reacted, _ := awaitServer(conn, began.Add(patience(t.Fall, t.Every))); reacted {

@@ -18,21 +18,18 @@ const (
 	readShare                   = 10
 	// fewestReadings keeps a pause of the whole host, which uses up the time, from counting against the server.
 	fewestReadings = 3
-	// publishedFor is how long we remember whether Docker publishes a port, since that takes a look at every process.
-	publishedFor = 30 * time.Second
 )
 
 // Servers is what the checks of this host's servers know together. It's safe for concurrent use.
 type Servers struct {
-	// Publishes reports whether docker-proxy listens on a port.
+	// Publishes reports whether docker-proxy listens on a port. It looks at every process, so it's slow.
 	Publishes func(port uint16) bool
 
 	mu sync.Mutex
 	// movedAt is when a queue last moved while more clients were waiting in it. Ports that share a connection limit
 	// compete for each free slot, so a server that's working through one queue isn't blamed for its others.
-	movedAt   time.Time
-	published map[uint16]publication
-	vips      VIPs
+	movedAt time.Time
+	vips    VIPs
 }
 
 // VIPs tells the checks where this host's clients are.
@@ -62,11 +59,6 @@ func (s *Servers) HasClients(ctx context.Context) bool {
 
 // SparedDetail explains a check that passes because its queue is Spared.
 const SparedDetail = "the server accepts nobody, but a move would cut the connections that it's serving"
-
-type publication struct {
-	published bool
-	checkedAt time.Time
-}
 
 // Queue is the result of watching a port's accept queue.
 type Queue uint8
@@ -119,23 +111,4 @@ func (s *Servers) noteMove(moved bool) time.Time {
 		s.movedAt = time.Now()
 	}
 	return s.movedAt
-}
-
-// IsPublished reports whether docker-proxy listens on a port. It accepts every connection, and closes it again if the
-// server in the container is dead.
-func (s *Servers) IsPublished(port uint16) bool {
-	s.mu.Lock()
-	last := s.published[port]
-	s.mu.Unlock()
-	if time.Since(last.checkedAt) < publishedFor {
-		return last.published
-	}
-	last = publication{published: s.Publishes(port), checkedAt: time.Now()}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.published == nil {
-		s.published = make(map[uint16]publication)
-	}
-	s.published[port] = last
-	return last.published
 }
