@@ -88,7 +88,10 @@ func newProxyPair(b *testing.B, haldir, keepalived, keys string) *pair {
 func newProxyPairAt(b *testing.B, interval time.Duration, haldir, keepalived, keys string) *pair {
 	b.Helper()
 	haproxy := testenv.Program(b, "haproxy", "haproxy")
-	spec := pairSpec(interval, keys != withProxy) // the quick start doesn't preempt
+	spec := pairSpec(interval, withPreemption)
+	if keys == withProxy { // the lab sets these explicitly, so they wouldn't get the defaults of a proxy
+		spec.Lab.Preempt, spec.Lab.Linger, spec.Lab.MaxPause = false, 30*time.Second, 2*time.Second
+	}
 	spec.Lab.Extra = keys
 	spec.Client.UDP = 100 // only to see which node serves
 	p := newPairOf(b, spec, haldir, keepalived)
@@ -204,6 +207,10 @@ func (p *pair) lingerRatios(n int) (ratios []float64) {
 		p.moveAddress()
 		lingering := p.runLoad(newConnections)
 		if !p.lingers(0) && !p.lingers(1) {
+			for _, n := range p.nodes {
+				log, _ := os.ReadFile(n.LogPath("haldir"))
+				p.Logf("the log of %s:\n%s", n.Name, log)
+			}
 			p.Fatal("the linger ended during the measurement")
 		}
 		p.must(open.Close())
