@@ -116,7 +116,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 			"same value on all nodes. A backup takes over after three to four intervals, which is 3.6 s with the " +
 			`defaults and 0.36 s with "100ms". The catch with a short interval is that a master that merely freezes ` +
 			"for that long also triggers a takeover (see docs/vrrp.md).\n\n" +
-			"With version = 2, the interval must be 1 to 255 whole seconds.",
+			"With `proxy`, the default changes to \"100ms\". With version = 2, the interval must be 1 to 255 whole " +
+			"seconds.",
 	},
 	key{
 		name:   "preempt",
@@ -128,8 +129,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 		parts: valueOf(func(v *config.VRRP) any { return v.Preempt }),
 		help: "Lets a node with a higher priority take the VIPs from a working master. Set it to false if you'd " +
 			"rather leave them where they are when that node comes back. After a pause that `max_pause` covers, the " +
-			"master gets them back either way. If a tracker has leader = true, the default changes to " +
-			"false.",
+			"master gets them back either way. With `proxy`, or if a tracker has leader = true, the default " +
+			"changes to false.",
 	},
 	key{
 		name:   "preempt_delay",
@@ -293,7 +294,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 		ptr:    ptrOf(func(v *config.VRRP) *bool { return &v.KeepIfAllDown }),
 		with:   "track = [{ check = { port = 80 } }]",
 		help: "Leaves the VIPs on the last master when unweighted trackers are down on every node. Without it, no " +
-			"node holds the VIPs until one recovers. Use the same value on all nodes.",
+			"node holds the VIPs until one recovers. Use the same value on all nodes. With `proxy`, the default " +
+			"changes to true.",
 	},
 	key{
 		name:   "linger",
@@ -328,8 +330,8 @@ var vrrpKeys = newSection("[[vrrp]]",
 			"happens during a VM snapshot (see docs/connections.md). The backup still takes over new connections " +
 			"after the usual timeout. The downside is that after a real crash, clients wait longer for their open " +
 			"connections to be reset.\n\n" +
-			"You must also set `linger`, to a longer time than this. A flapping link isn't covered (see " +
-			"docs/reference/linger.md).",
+			"It needs a longer `linger`, and doesn't cover a flapping link (see docs/reference/linger.md). With " +
+			"`proxy`, the default changes to \"2s\".",
 	},
 	key{
 		name:   "units",
