@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -161,6 +162,8 @@ func TestInitPicksTheCheckForARealServer(t *testing.T) {
 				t.Fatalf("the trackers are %q, want %q:\n%s", types, tt.want, text.Text)
 			}
 
+			// The comparison of answers is meant to reach the backend, unlike the trackers.
+			h.Write(testsite.ConfigPath, strings.Replace(text.Text, "ports = [80]", "ports = [80], compare = []", 1), 0o600)
 			h.Start("haldir run")
 			states := slices.Repeat([]api.Health{api.HealthUp}, len(types))
 			h.awaitTrackers(states...)
