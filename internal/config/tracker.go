@@ -111,6 +111,7 @@ func (t Tracker) Factor() track.Factor {
 		NumberFromFile: t.Kind == TrackNumber,
 		Server:         t.OfServer(),
 		Process:        t.Kind == TrackProcess,
+		OfProxy:        t.OfProxy,
 		SetByOperator:  t.Kind == TrackFile || t.Kind == TrackNumber,
 	}
 	if t.checksServer() {

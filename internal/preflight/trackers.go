@@ -350,6 +350,12 @@ func Trackers(ctx context.Context, cfg *config.Config, withPrograms bool) (warni
 		err = fmt.Errorf("listing the servers on this host: %w", err)
 	}
 	for _, f := range failed {
+		isItsProcess := func(other failedTracker) bool {
+			return other.router == f.router && other.tracker.OfProxy && other.tracker.Kind == config.TrackProcess
+		}
+		if f.tracker.OfProxy && f.tracker.Kind == config.TrackCheck && slices.ContainsFunc(failed, isItsProcess) {
+			continue // one warning is enough for a proxy that isn't running
+		}
 		warnings = append(warnings, cfg.AboutVRRP(f.router, describeFailure(f.tracker, f.result, servers), ""))
 	}
 	return append(warnings, proposeTrackers(cfg, servers)...), err

@@ -453,3 +453,14 @@ func TestClosedPortIsNamedOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestDeadProxyIsNamedOnce(t *testing.T) {
+	process := Factor{Name: "process nginx", OfProxy: true, Process: true, Server: true, LastResort: true}
+	port := Factor{Name: "port 80", OfProxy: true, Port: 80, Server: true, LastResort: true, Status: Down}
+	for status, want := range map[Status]string{Down: "process nginx is down", Up: "port 80 is down"} {
+		process.Status = status
+		if got := Effective(100, []Factor{process, port}, EffectivePriority{}, false).Why; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

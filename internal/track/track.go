@@ -70,6 +70,8 @@ type Factor struct {
 	Server, NeverUp bool
 	// Process is true if the tracker looks for a server's process.
 	Process bool
+	// OfProxy is true if the tracker is one of those that the proxy setting stands for.
+	OfProxy bool
 	// Port is the port that a check of a server on this host goes to. OnlyConnects is true if it needs no answer.
 	Port         uint16
 	OnlyConnects bool
@@ -207,6 +209,9 @@ func Effective(base uint8, factors []Factor, before EffectivePriority, late bool
 	sum := int(base)
 	priorityUnknown := false // a tracker that affects the priority is not checked yet
 	var why []string
+	proxyGone := slices.ContainsFunc(factors, func(f Factor) bool {
+		return f.OfProxy && f.Process && f.required() && f.Status == Down
+	})
 	for _, f := range factors {
 		known := f.Status != Unknown
 		switch {
@@ -214,10 +219,10 @@ func Effective(base uint8, factors []Factor, before EffectivePriority, late bool
 			p.NotLeader = true
 		case f.Fails():
 			p.Eligible = false
-			why = append(why, f.clause())
+			why = f.appendClause(why, proxyGone)
 		case f.MakesLastResort():
 			p.LastResort = true
-			why = append(why, f.clause())
+			why = f.appendClause(why, proxyGone)
 		case known:
 			change := f.Change()
 			sum += change
@@ -342,6 +347,14 @@ func namesOf(factors []Factor, matches func(Factor) bool) (names []string) {
 		}
 	}
 	return names
+}
+
+// appendClause appends the tracker's clause, unless it's about a port of a proxy whose process is gone.
+func (f Factor) appendClause(why []string, proxyGone bool) []string {
+	if proxyGone && f.OfProxy && !f.Process {
+		return why
+	}
+	return append(why, f.clause())
 }
 
 // clause describes a tracker that keeps its node from being master.
