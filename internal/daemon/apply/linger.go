@@ -262,10 +262,7 @@ func (a *Applier) resetStranded(ctx context.Context, w Work) {
 		return
 	}
 	sockets, err := a.host.StrandedSockets(taken)
-	sockets = slicesx.Filter(sockets, func(s tcpconn.Socket) bool {
-		waitsInVain := s.Awaited && slices.Contains(w.Lingering.Failing, s.Local.Addr())
-		return s.Closed || waitsInVain || cleared[s.Local.Addr()]
-	})
+	sockets = slicesx.Filter(sockets, func(s tcpconn.Socket) bool { return s.Closed || cleared[s.Local.Addr()] })
 	if len(sockets) > 0 {
 		err = a.reset(ctx, w, sockets)
 	}

@@ -148,27 +148,6 @@ func TestOnlyClosedSocketsAreResetWhileTheAddressMayReturn(t *testing.T) {
 		"1 hidden", "1 routes", "reset 1 sockets", "0 routes", "0 hidden")
 }
 
-func TestWaitingClientsAreOnlyResetEarlyWhileATrackerIsDown(t *testing.T) {
-	at := []netip.Addr{moving.Prefix.Addr()}
-	for left, lingering := range map[int]desired.Lingering{2: {Lost: at}, 1: {Lost: at, Failing: at}} {
-		host := applytest.NewHost()
-		host.Sockets = []tcpconn.Socket{
-			{Local: netip.AddrPortFrom(at[0], 22)},
-			{Local: netip.AddrPortFrom(at[0], 80), Awaited: true},
-		}
-		var changes []string
-		if left == 1 {
-			changes = []string{"1 hidden", "1 routes", "reset 1 sockets", "0 routes", "0 hidden"}
-		}
-		f := newLingerFixture(t, host)
-		f.wantChanges(withAddress, desired.Lingering{}, "add")
-		f.wantChanges(withoutAddress, lingering, append([]string{"remove"}, changes...)...)
-		if len(host.Sockets) != left || host.Sockets[0].Awaited {
-			t.Errorf("with %+v, the sockets %v are left, want %d", lingering, host.Sockets, left)
-		}
-	}
-}
-
 func TestResetIsAnEventOfALingerOnlyAfterOne(t *testing.T) {
 	address := moving.Prefix.Addr()
 	before := map[journal.Kind]desired.Lingering{

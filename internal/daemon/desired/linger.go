@@ -30,9 +30,6 @@ type Lingering struct {
 	// Lost lists the VIPs that another node holds after a fault. They may come back, so only the connections that their
 	// server has already closed are reset.
 	Lost []netip.Addr
-	// Failing lists those of Lost for which a tracker is still down. Their clients that are waiting for an answer are
-	// reset too.
-	Failing []netip.Addr
 }
 
 // KeptService describes an IPVS service that stays in the kernel after a handover, so that its connections can finish.
@@ -51,7 +48,6 @@ func (l Lingering) Equal(other Lingering) bool {
 	return slices.Equal(l.Gone, other.Gone) &&
 		slices.Equal(l.Stuck, other.Stuck) &&
 		slices.Equal(l.Lost, other.Lost) &&
-		slices.Equal(l.Failing, other.Failing) &&
 		maps.Equal(l.Services, other.Services) &&
 		reflect.DeepEqual(l.Relays, other.Relays) &&
 		reflect.DeepEqual(l.Leaving, other.Leaving) &&

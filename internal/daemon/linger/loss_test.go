@@ -224,8 +224,8 @@ func TestClosedConnectionsGetNoGrace(t *testing.T) {
 	p.old.track(down(config.TrackProcess, 0))
 	p.old.lose(vrrp.Leaving, vrrp.ReasonTracker)
 	p.pass(time.Second)
-	if host := p.old.Host; len(host.Lost) != 1 || len(host.Failing) != 1 || len(host.Gone) != 0 {
-		t.Errorf("after a second, the VIPs are %+v, want one that is lost and failing, but not gone", host)
+	if host := p.old.Host; len(host.Lost) != 1 || len(host.Gone) != 0 {
+		t.Errorf("after a second, the lost VIPs are %v, and those that are gone are %v", host.Lost, host.Gone)
 	}
 }
 

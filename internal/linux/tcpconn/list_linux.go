@@ -13,7 +13,7 @@ import (
 // NAT passes on, as for a port that a container publishes.
 func List(addresses []netip.Addr) ([]Connection, error) {
 	wanted := setOf(addresses)
-	sockets, err := readSockets(wanted, false /* withActivity */)
+	sockets, err := readSockets(wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func ListSourceNAT(addresses []netip.Addr) ([]Connection, error) {
 
 // Stranded returns the sockets at those of the addresses that this host does not have.
 func Stranded(addresses []netip.Addr) ([]Socket, error) {
-	sockets, err := readSockets(setOf(addresses), true /* withActivity */)
+	sockets, err := readSockets(setOf(addresses))
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
@@ -17,31 +16,20 @@ import (
 // finSent lists the states of a socket that's waiting for its FIN to be acknowledged.
 var finSent = []uint8{unix.BPF_TCP_FIN_WAIT1, unix.BPF_TCP_CLOSING, unix.BPF_TCP_LAST_ACK}
 
-// readSockets returns the open sockets at some addresses. Socket.Awaited takes longer, so it needs withActivity.
-func readSockets(wanted map[netip.Addr]bool, withActivity bool) ([]Socket, error) {
-	list := nldump.TCPSockets[Socket]
-	if withActivity {
-		list = nldump.TCPActivity[Socket]
-	}
-	all, err := list(context.Background(), nldump.Connected, func(s nldump.Socket) (Socket, bool) {
+// readSockets returns the open sockets at some addresses.
+func readSockets(wanted map[netip.Addr]bool) ([]Socket, error) {
+	all, err := nldump.TCPSockets(context.Background(), nldump.Connected, func(s nldump.Socket) (Socket, bool) {
 		if !wanted[s.Local.Addr()] || finished(s) {
 			return Socket{}, false
 		}
 		c := Connection{Local: s.Local, Remote: s.Remote, Unanswered: unanswered(s)}
 		closed := s.Inode == 0 && slices.Contains(finSent, s.State)
-		return Socket{Connection: c, Closed: closed, Awaited: awaited(s), Request: s.Request()}, true
+		return Socket{Connection: c, Closed: closed, Request: s.Request()}, true
 	})
 	if err != nil {
 		return nil, describeListing(err)
 	}
 	return all, nil
-}
-
-// awaited returns the value of Socket.Awaited.
-func awaited(s nldump.Socket) bool {
-	const recently = 5 * time.Second
-	unanswered := s.SinceReceived < s.SinceSent || s.Retransmits > 0
-	return s.Received && s.SinceReceived < recently && unanswered
 }
 
 // unanswered returns the value of Connection.Unanswered. This host answers its own programs so quickly that only a

@@ -21,8 +21,6 @@ type Socket struct {
 	Connection
 	// Closed is true if the program has closed the socket, or has exited, and only the kernel is still finishing it.
 	Closed bool
-	// Awaited is true if the client has sent data in the last few seconds, and no answer has reached it since.
-	Awaited bool
 	// Request is the message by which the kernel finds exactly this socket.
 	Request []byte
 }
