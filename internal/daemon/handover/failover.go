@@ -33,6 +33,11 @@ func (p *Procedures) Failover(ctx context.Context, request api.FailoverRequest) 
 		success.By = byShutdown
 	}
 	force := request.Force || request.Shutdown
+	// Only errors that the status already shows cancel the linger. A brief overload mustn't cut connections by surprise.
+	before, err := p.runningSnapshot(ctx)
+	if err != nil {
+		return api.FailoverResult{}, err
+	}
 	return p.carryOut(ctx, success, force, func(s *Snapshot) (plan, error) {
 		masters, refused, err := s.mastersToHandOver(request.Routers)
 		if err != nil {
@@ -45,7 +50,7 @@ func (p *Procedures) Failover(ctx context.Context, request api.FailoverRequest) 
 		}
 		chosen := plan{give: ready, problems: problems, refused: refused, shutdown: request.Shutdown, linger: request.Linger}
 		if !request.Shutdown { // a reboot doesn't wait for the other node to confirm an order
-			chosen.failing = j.answeringWithErrors(ready)
+			chosen.failing = j.answeringWithErrors(before.judge().answeringWithErrors(ready))
 		}
 		return chosen, nil
 	})
