@@ -20,6 +20,8 @@ type FailoverRequest struct {
 	Routers []string `json:"routers,omitempty"`
 	// Shutdown is set if the host is shutting down or rebooting. The journal records that instead of the caller.
 	Shutdown bool `json:"shutdown,omitempty"`
+	// Here keeps a backup from forwarding the request to the master.
+	Here bool `json:"here,omitempty"`
 	// Force hands over even if the successor would serve clients worse. Shutdown implies it.
 	Force bool `json:"force,omitempty"`
 	// Linger replaces the configured linger for this move, and may be up to 24 hours. Zero cuts the open connections.

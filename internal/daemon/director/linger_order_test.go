@@ -184,9 +184,11 @@ func TestFailoverOnTheBackupIsForwardedToTheMaster(t *testing.T) {
 			t.Errorf("got %+v, want the result and linger of lvs1, by alice on lvs2", result)
 		}
 
-		result, err = p.nodes["lvs1"].director.backend.Failover(alice, api.FailoverRequest{Shutdown: true})
-		if err != nil || result.Refused == "" {
-			t.Errorf("the shutdown of a backup: %+v, %v; want a refusal", result, err)
+		for _, local := range []api.FailoverRequest{{Here: true}, {Shutdown: true}} {
+			result, err = p.nodes["lvs1"].director.backend.Failover(alice, local)
+			if err != nil || result.Refused == "" {
+				t.Errorf("%+v on a backup: %+v, %v; want a refusal", local, result, err)
+			}
 		}
 		p.wantMaster("after the backup has prepared for its shutdown", "lvs2")
 	})
