@@ -74,7 +74,7 @@ func TestOperatorCommands(t *testing.T) {
 			backend: operatorBackend{failover: api.FailoverResult{Done: true, Handovers: []api.Handover{handover}}},
 			want:    exitDone,
 			stdout:  "edge: handed over to lvs2 in 710ms; it stays there until you run haldir failback\n",
-			asked:   "{Routers:[] Shutdown:false Force:false}",
+			asked:   "{Routers:[] Shutdown:false Here:false Force:false}",
 		},
 		{
 			name: "shutdown",
@@ -85,7 +85,7 @@ func TestOperatorCommands(t *testing.T) {
 			}},
 			want:   exitDone,
 			stdout: "edge: handed over to 192.0.2.2 in 0s\n",
-			asked:  "{Routers:[] Shutdown:true Force:false}",
+			asked:  "{Routers:[] Shutdown:true Here:false Force:false}",
 		},
 		{
 			name:    "not handed over",
@@ -93,7 +93,7 @@ func TestOperatorCommands(t *testing.T) {
 			backend: operatorBackend{failover: api.FailoverResult{Handovers: []api.Handover{stays}}},
 			want:    exitProblem,
 			stderr:  "haldir: edge was not handed over: no other node took over within 4s: this node stays master\n",
-			asked:   "{Routers:[edge] Shutdown:false Force:false}",
+			asked:   "{Routers:[edge] Shutdown:false Here:false Force:false}",
 		},
 		{
 			name:    "partly handed over",
@@ -102,7 +102,7 @@ func TestOperatorCommands(t *testing.T) {
 			want:    exitProblem,
 			stdout:  "edge: no other node took over within 4s: this node stays master\n",
 			stderr:  "haldir: not handed over\n",
-			asked:   "{Routers:[edge] Shutdown:false Force:false}",
+			asked:   "{Routers:[edge] Shutdown:false Here:false Force:false}",
 		},
 		{
 			name:    "refused",
@@ -110,7 +110,7 @@ func TestOperatorCommands(t *testing.T) {
 			backend: operatorBackend{failover: api.FailoverResult{Refused: "nothing to hand over"}},
 			want:    exitProblem,
 			stderr:  "haldir: nothing to hand over\n",
-			asked:   "{Routers:[] Shutdown:false Force:false}",
+			asked:   "{Routers:[] Shutdown:false Here:false Force:false}",
 		},
 		{
 			name:    "to a worse node",
@@ -119,14 +119,14 @@ func TestOperatorCommands(t *testing.T) {
 			want:    exitProblem,
 			stdout:  "edge: lvs2 cannot",
 			stderr:  "haldir: refused because clients would be worse off (to go ahead anyway, use --force)",
-			asked:   "{Routers:[] Shutdown:false Force:false}",
+			asked:   "{Routers:[] Shutdown:false Here:false Force:false}",
 		},
 		{
 			name:    "to a worse node by force",
 			args:    "failover --force",
 			backend: operatorBackend{failover: api.FailoverResult{Done: true}},
 			want:    exitDone,
-			asked:   "{Routers:[] Shutdown:false Force:true}",
+			asked:   "{Routers:[] Shutdown:false Here:false Force:true}",
 		},
 		{
 			name: "brought back",
@@ -155,7 +155,7 @@ func TestOperatorCommands(t *testing.T) {
 			backend: operatorBackend{err: fmt.Errorf("%w: no inner", api.ErrInvalid)},
 			want:    exitUsage,
 			stderr:  "haldir: invalid request: no inner\n",
-			asked:   "{Routers:[inner] Shutdown:false Force:false}",
+			asked:   "{Routers:[inner] Shutdown:false Here:false Force:false}",
 		},
 		{
 			name: "on",

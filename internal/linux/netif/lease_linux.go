@@ -32,6 +32,11 @@ func LeaseLocal(a netip.Addr) error {
 	seconds := uint32(LeaseTime / time.Second)
 	kind, body := unix.RTM_NEWROUTE, expiringRoute(LocalRoute(a), seconds)
 	if a.Is4() {
+		// The kernel refuses a second address with another scope, and the host accepts these packets anyway.
+		onLoopback, _ := nldump.Addresses(loopbackIndex) // without the list, the lease is worth a try
+		if slices.ContainsFunc(onLoopback, func(held nldump.Address) bool { return held.Prefix.Addr() == a }) {
+			return nil
+		}
 		lifetimes := nl.IfaCacheInfo{Valid: seconds, Prefered: seconds}
 		kind, body = unix.RTM_NEWADDR, appendAttribute(leaseBody(a), unix.IFA_CACHEINFO, lifetimes.Serialize())
 	}

@@ -17,6 +17,9 @@ func TestKernelLeasesLocalRoutes(t *testing.T) {
 		return string(out)
 	}
 	ip("link set lo up")
+	ip("address add 192.0.2.102/32 dev lo") // as on a node that was set up as a real server by hand
+	defer ip("address del 192.0.2.102/32 dev lo")
+	testenv.Must(t, LeaseLocal(netip.MustParseAddr("192.0.2.102")))
 	kept, ended := netip.MustParseAddr("192.0.2.100"), netip.MustParseAddr("192.0.2.101")
 	six := netip.MustParseAddr("2001:db8::100")
 	trySetRouting(t, Routing{Routes: []VirtualRoute{LocalRoute(six)}})
