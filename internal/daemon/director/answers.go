@@ -14,7 +14,11 @@ import (
 // syncAnswers begins a round of requests to this node's proxy if one is due.
 func (d *Director) syncAnswers(v nodeview.View) {
 	if pages := d.answers.Advance(v.Now, otherAnswers(v)); len(pages) > 0 {
-		d.goroutines.Go(func() { d.requestPages(v.Config, pages) })
+		nodes := append([]string{v.Config.Node}, v.Config.Nodes()...)
+		for i := range v.Peers { // the config doesn't name them if they share a priority
+			nodes = append(nodes, v.Peers[i].Node)
+		}
+		d.goroutines.Go(func() { d.requestPages(nodes, pages) })
 	}
 }
 
@@ -29,9 +33,9 @@ func otherAnswers(v nodeview.View) (all []answers.Report) {
 }
 
 // requestPages carries out one round, and passes the results to the loop.
-func (d *Director) requestPages(c *config.Config, pages []config.Page) {
+func (d *Director) requestPages(nodes []string, pages []config.Page) {
 	host, _ := os.Hostname() // after an error, the other names still work
-	ownNames := append([]string{host, c.Node}, c.Nodes()...)
+	ownNames := append(nodes, host)
 	results := make([]answers.Result, len(pages))
 	var requests sync.WaitGroup
 	for i, page := range pages {
