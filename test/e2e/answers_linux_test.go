@@ -167,4 +167,14 @@ func TestPlannedStepsCompareWhatHAProxyAnswers(t *testing.T) {
 	web1.Run("haldir failback")
 	verdict(api.PairOK, "", "")
 	web1.await("a warning", func(s api.Status) bool { return strings.Contains(fmt.Sprint(s.Problems), "10 days") })
+
+	// Errors that only the step itself finds may be a brief overload, so they don't cost the open connections.
+	open, err := client.Dial(net.Dialer{}, "tcp", "192.0.2.100:80")
+	testenv.Must(t, err)
+	defer open.Close()
+	web1.status.Store(http.StatusServiceUnavailable)
+	result, err = web1.API().Failover(t.Context(), api.FailoverRequest{})
+	if err != nil || !result.Done || len(result.Lingers) == 0 {
+		t.Errorf("the result is %+v with the error %v, want a handover with a linger", result, err)
+	}
 }
