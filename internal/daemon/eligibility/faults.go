@@ -58,6 +58,11 @@ func (f Facts) faults(r Router, member Member) (all Hindrances) {
 	}) {
 		checks := slicesx.Filter(r.Trackers, func(t config.Tracker) bool { return t.OfServer() && t.Kind == config.TrackCheck })
 		down = slicesx.Include(down, slicesx.Map(checks, config.Tracker.Name)...)
+		// A proxy that's running is no better while its ports are closed, as they are when it starts.
+		down = slicesx.Filter(down, func(name string) bool {
+			t := r.Tracker(name)
+			return !t.OfProxy || t.Kind != config.TrackProcess
+		})
 	}
 	for _, name := range down {
 		kind := hindrance.TrackerDown
