@@ -287,6 +287,16 @@ func TestBackupNeedsNoRouteThatAScriptMayAdd(t *testing.T) {
 		if err != nil || status.Pair.State != api.PairOK {
 			t.Errorf("without the route, the verdict is %q, %v", status.Pair.Text, err)
 		}
+
+		// If the script hasn't added it, another try would only bring the outage back.
+		p.setDefaultRoute("lvs2", false)
+		p.setDefaultRoute("lvs1", true)
+		settle(givesWayWithin)
+		p.wantOnlyMaster("without the route", "lvs2")
+		result, err := p.nodes["lvs1"].director.backend.Failback(t.Context(), api.FailbackRequest{})
+		if err != nil || result.Done {
+			t.Errorf("the failback gives %+v, %v; want a refusal", result, err)
+		}
 	})
 }
 

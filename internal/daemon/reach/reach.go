@@ -55,7 +55,7 @@ type way struct {
 
 // See updates w.Findings. holds reports whether this node holds a block's VIPs.
 func (w *Watch) See(now time.Time, c *config.Config, r Reading, holds func(*config.VRRP) bool) {
-	before := w.workedAt
+	before, reported := w.workedAt, w.Routes
 	w.workedAt = make(map[way]time.Time, len(before))
 	isLost := func(key way, works bool) bool {
 		w.workedAt[key] = before[key]
@@ -84,8 +84,10 @@ func (w *Watch) See(now time.Time, c *config.Config, r Reading, holds func(*conf
 			if routes[name] {
 				have = append(have, name)
 			}
-			// If the route may arrive with the VIP, its time only starts at a takeover.
-			if isLost(key, routes[name] || (onlyMasterKnows && !holds(v))) {
+			// If the route may arrive with the VIP, its time only starts at a takeover. But once it has been missing on the
+			// master, it stays missing until we see it.
+			mayArrive := onlyMasterKnows && !holds(v) && !reported[v.Name].LostRoutes.Has(name)
+			if isLost(key, routes[name] || mayArrive) {
 				lack = append(lack, name)
 				if !before[key].IsZero() && !onlyMasterKnows {
 					w.Vanished[v.Name] = name
