@@ -20,22 +20,26 @@ type Restarts map[string]restart
 type restart struct {
 	began    time.Time     // when the first failed check started; zero while the tracker is up
 	recovery time.Duration // how long the tracker needs to see that the server is back
+	onMaster bool          // on a backup, the operator may have stopped the server after a handover
 	counts   bool          // the failure has lasted too long
-	// took is how long the last such failure lasted. It's all that we know about a script that doesn't wait for its server.
+	// took is how long the last such failure on the master lasted. It's all that we know about a script that doesn't
+	// wait for its server.
 	took time.Duration
 }
 
 // Fail records that a tracker has gone down. ranUntil is the last time that a script was running.
-func (all Restarts) Fail(target string, began time.Time, recovery time.Duration, ranUntil time.Time) {
+func (all Restarts) Fail(target string, began time.Time, recovery time.Duration, ranUntil time.Time, onMaster bool) {
 	if !began.After(ranUntil.Add(startTime)) {
-		all[target] = restart{began: began, recovery: recovery, took: all[target].took}
+		all[target] = restart{began: began, recovery: recovery, onMaster: onMaster, took: all[target].took}
 	}
 }
 
 // Recover records that a tracker is up.
 func (all Restarts) Recover(target string, now time.Time) {
 	r := all[target]
-	if took := now.Sub(r.began); took < maxRestart {
+	if took := now.Sub(r.began); !r.began.IsZero() && !r.onMaster {
+		all[target] = restart{took: r.took}
+	} else if took < maxRestart {
 		all[target] = restart{took: took}
 	} else if !r.began.IsZero() {
 		delete(all, target)

@@ -1,6 +1,7 @@
 package director
 
 import (
+	"slices"
 	"time"
 
 	"github.com/haldir-lb/haldir/healthcheck"
@@ -160,7 +161,8 @@ func (d *Director) watchRestarts(v healthcheck.Verdict, now time.Time) {
 		c := tracker.Check
 		failing := time.Duration(c.Fall-1)*max(c.Every, v.Duration) + v.Duration
 		ranUntil := d.hooks.notifier.RoleScriptsRanUntil(now)
-		d.tracking.restarts.Fail(v.ID, now.Add(-failing), time.Duration(c.Rise)*c.Every, ranUntil)
+		onMaster := slices.ContainsFunc(tracker.Routers, func(name string) bool { return d.roles.byName[name].Holds() })
+		d.tracking.restarts.Fail(v.ID, now.Add(-failing), time.Duration(c.Rise)*c.Every, ranUntil, onMaster)
 	}
 }
 
