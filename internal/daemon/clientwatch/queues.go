@@ -127,8 +127,11 @@ func (w *queueWatch) judge(c *config.Config, r queueReading) (all []doctor.Clien
 		// A move would cut the connections of a server that's only full. If that's declared as a proxy, its tracker decides.
 		serves := q.hangs && r.serves()
 		for _, block := range q.blocks {
-			isTracked := func(v config.VRRP) bool { return v.Name == block && slices.Contains(doctor.TrackedPorts(c, v), l.Port) }
-			isOutage := q.hangs && (!serves || slices.ContainsFunc(c.Blocks(), isTracked))
+			v, _ := slicesx.Find(c.Blocks(), func(v config.VRRP) bool { return v.Name == block })
+			tracked := doctor.TrackedPorts(c, v)
+			isTracked := slices.Contains(tracked, l.Port)
+			// If the config names the ports that matter, a server on another one is none of the VIP's business.
+			isOutage := q.hangs && (isTracked || (!serves && len(tracked) == 0))
 			all = append(all, describeQueue(block, l.Port, isOutage))
 			if !isOutage {
 				w.overloaded = slicesx.Include(w.overloaded, l.Port)

@@ -48,6 +48,9 @@ func (d *database) inspectQueues(idle time.Duration) (states []doctor.ClientPort
 		load.Waited += idle
 	}
 	c, _ := tracking("tcp", "", 8404)
+	if d.untracked {
+		c.VRRP[0].Track = nil
+	}
 	c.Services = nil
 	for _, p := range d.inspector.queues.judge(c, r) {
 		states = append(states, p.State)
@@ -67,12 +70,14 @@ func TestServerThatAcceptsNobodyIsAnOutageUnlessItHasClients(t *testing.T) {
 		}
 	}
 	tests := map[string]struct {
+		tracks          bool
 		before, between func(*database)
 		want            []doctor.ClientPortState
 	}{
 		"an idle site":               {},
 		"a client waits":             {before: func(d *database) { d.dial(vip + ":5432") }, want: hangs},
-		"a scan of the tracked port": {before: func(d *database) { _ = d.dial(vip + ":8404").Close() }, want: hangs},
+		"beside a tracked port":      {tracks: true, before: func(d *database) { d.dial(vip + ":9100") }, want: unclear},
+		"a scan of the tracked port": {tracks: true, before: func(d *database) { _ = d.dial(vip + ":8404").Close() }, want: hangs},
 		"a scan of another port":     {before: func(d *database) { _ = d.dial(vip + ":9100").Close() }},
 		"the node's own address":     {before: func(d *database) { d.dial("192.0.2.1:9100") }},
 		"a client gave up after its request": {
@@ -93,6 +98,7 @@ func TestServerThatAcceptsNobodyIsAnOutageUnlessItHasClients(t *testing.T) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			d := newDatabase(t)
+			d.untracked = !test.tracks
 			if test.before != nil {
 				test.before(d)
 			}
@@ -115,6 +121,7 @@ func TestServerThatAcceptsNobodyIsAnOutageUnlessItHasClients(t *testing.T) {
 // Otherwise an old master would look healthy once its clients are gone, and get the VIP back.
 func TestServerHangsUntilItAcceptsTheClientsThatWereReset(t *testing.T) {
 	d := newDatabase(t)
+	d.untracked = true
 	client := d.dial("192.0.2.100:80").(*net.TCPConn)
 	d.inspectQueues(0)
 	d.inspectQueues(time.Minute)

@@ -14,6 +14,7 @@ import (
 
 // database is a master with a tracker for port 8404, which also listens on 80, 5432 and 9100.
 type database struct {
+	untracked bool // inspectQueues uses a config without trackers
 	*testing.T
 	node, client *testenv.Netns
 	listeners    map[uint16]net.Listener
