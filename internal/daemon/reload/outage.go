@@ -107,6 +107,9 @@ func (r *Reloader) undoOutage(ctx context.Context, judged *config.Config, what s
 	}
 	defer r.turn.Release()
 	if s := r.State(); s.Config != judged || !s.guarded() {
+		if s.Config != judged && !s.RolledBack.IsZero() { // the other node was quicker
+			r.change(func(s *State) { s.Outage = what })
+		}
 		return false
 	}
 	r.env.Log.Warn("the unconfirmed change has caused an outage: returning to the previous configuration", "cause", what)
