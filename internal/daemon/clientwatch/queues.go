@@ -130,12 +130,11 @@ func (w *queueWatch) judge(c *config.Config, r queueReading) (all []doctor.Clien
 			v, _ := slicesx.Find(c.Blocks(), func(v config.VRRP) bool { return v.Name == block })
 			tracked := doctor.TrackedPorts(c, v)
 			isTracked := slices.Contains(tracked, l.Port)
-			// If the config names the ports that matter, a server on another one is none of the VIP's business.
-			isOutage := q.hangs && (isTracked || (!serves && len(tracked) == 0))
+			isOutage := q.hangs && (isTracked || !serves)
 			all = append(all, describeQueue(block, l.Port, isOutage))
 			if !isOutage {
 				w.overloaded = slicesx.Include(w.overloaded, l.Port)
-			} else if !serves {
+			} else if !serves && (isTracked || len(tracked) == 0) { // otherwise it may be another program's port
 				w.hung[block] = slicesx.Include(w.hung[block], doctor.PortName(l.Port, "tcp"))
 			}
 		}

@@ -70,13 +70,14 @@ func TestServerThatAcceptsNobodyIsAnOutageUnlessItHasClients(t *testing.T) {
 		}
 	}
 	tests := map[string]struct {
+		stays           bool // although it hangs
 		tracks          bool
 		before, between func(*database)
 		want            []doctor.ClientPortState
 	}{
 		"an idle site":               {},
 		"a client waits":             {before: func(d *database) { d.dial(vip + ":5432") }, want: hangs},
-		"beside a tracked port":      {tracks: true, before: func(d *database) { d.dial(vip + ":9100") }, want: unclear},
+		"beside a tracked port":      {tracks: true, before: func(d *database) { d.dial(vip + ":9100") }, want: hangs, stays: true},
 		"a scan of the tracked port": {tracks: true, before: func(d *database) { _ = d.dial(vip + ":8404").Close() }, want: hangs},
 		"a scan of another port":     {before: func(d *database) { _ = d.dial(vip + ":9100").Close() }},
 		"the node's own address":     {before: func(d *database) { d.dial("192.0.2.1:9100") }},
@@ -110,6 +111,9 @@ func TestServerThatAcceptsNobodyIsAnOutageUnlessItHasClients(t *testing.T) {
 			}
 			if got := d.inspectQueues(inspectEvery); !slices.Equal(got, test.want) {
 				t.Errorf("the stuck queues are %v, want %v", got, test.want)
+			}
+			if moves := len(d.inspector.queues.hung) > 0; moves != (slices.Equal(test.want, hangs) && !test.stays) {
+				t.Errorf("the ports that move the VIP are %v", d.inspector.queues.hung)
 			}
 			if err := d.inspector.queues.overload(); (err != nil) != slices.Equal(test.want, unclear) {
 				t.Errorf("the overload is %v", err)
