@@ -25,10 +25,12 @@ const packageTimeout = 30 * time.Minute
 var parallelism = strconv.Itoa(2 * runtime.NumCPU())
 
 // longestFirst selects all packages, in the order that ends soonest. Packages whose tests mostly wait mustn't come last,
-// or the processors would have nothing to do in the meantime.
+// or the processors would have nothing to do in the meantime. The director's tests only compute, on one processor, so
+// they wait until the crowd of daemons in the first packages has thinned out.
 var longestFirst = []string{
-	"./test/e2e", "./test/stories", "./test/examples", "./internal/daemon/director", "./test/acceptance",
-	"./vrrp/...", "./realserver", "./internal/supervisor", "./...",
+	"./test/e2e", "./test/stories", "./test/examples", "./test/acceptance", "./vrrp/...", "./realserver",
+	"./internal/supervisor", "./internal/lab/guest", "./internal/daemon/director", "./test/routed", "./test/browser",
+	"./test/imported", "./test/proxies", "./...",
 }
 
 // here runs tests on this machine's kernel.
