@@ -28,7 +28,7 @@ type Joined struct {
 func Accept(here source.File, token secret.Token, welcome api.Welcome) (*Joined, error) {
 	if welcome.RealServer != token.ForRealServers() {
 		return nil, fmt.Errorf("the answer is for another kind of machine than the token is, so a host that has this "+
-			"token may be posing as the node%s", phrase.Remedy("see SECURITY.md, and get a token for this host alone"))
+			"token may be posing as the node%s", phrase.Remedy("see SECURITY.md, and get a token for only this host"))
 	}
 	if len(welcome.Files) == 0 {
 		return nil, fmt.Errorf("%s has sent no config", welcome.From)
