@@ -17,6 +17,7 @@ const (
 	socketIDAt          = 4
 	socketQueueAt       = 56
 	socketUnackedAt     = 60
+	socketUserAt        = 64
 	socketInodeAt       = 68
 	socketSize          = 72
 
@@ -67,11 +68,19 @@ type Socket struct {
 	// Queue is the number of connections that are waiting to be accepted if the socket listens. Otherwise it's the
 	// number of bytes that the program has yet to read, in which the peer's FIN counts as one.
 	Queue uint32
+	Owner Owner
 	// Activity is only set by TCPActivity and Closings.
 	Activity
 
 	family byte
 	id     [idSize]byte
+}
+
+// Owner says who created a socket, which any process can find out. Listeners with the same Owner belong to one server,
+// as far as we can tell. A server that drops its privileges has another User for its connections than for its listeners.
+type Owner struct {
+	User   uint32
+	Cgroup uint64 // the ID in cgroup v2, where each systemd unit has its own; zero if the kernel doesn't report it
 }
 
 // Activity says when a connection last carried data.
@@ -145,12 +154,22 @@ func decodeSocket(body []byte) Socket {
 		Inode:       Uint32(body[socketInodeAt:]),
 		OnlyIPv6:    body[socketStateAt] == unix.BPF_TCP_LISTEN && isOnlyIPv6(body[socketSize:]),
 		Queue:       Uint32(body[socketQueueAt:]),
+		Owner:       decodeOwner(body),
 		Activity:    decodeActivity(body),
 		Retransmits: body[socketRetransmitsAt],
 		Marked:      body[socketStateAt] == unix.BPF_TCP_SYN_SENT && isMarked(body[socketSize:]),
 		family:      family,
 		id:          [idSize]byte(id),
 	}
+}
+
+func decodeOwner(body []byte) Owner {
+	const cgroupID = 21 // INET_DIAG_CGROUP_ID
+	owner := Owner{User: Uint32(body[socketUserAt:])}
+	if value := Attribute(body[socketSize:], cgroupID); len(value) == 8 {
+		owner.Cgroup = binary.NativeEndian.Uint64(value)
+	}
+	return owner
 }
 
 // decodeActivity returns the zero value if a socket's message has no struct tcp_info.

@@ -25,6 +25,16 @@ func ListenerAt(bound netip.AddrPort) Listener {
 	return Listener{Addr: bound.Addr(), Port: bound.Port()}
 }
 
+// Owners returns who has created each of this host's listeners. Its cost doesn't depend on the number of connections.
+func Owners(ctx context.Context) (map[Listener]nldump.Owner, error) {
+	all := make(map[Listener]nldump.Owner)
+	_, err := nldump.TCPSockets(ctx, nldump.Listening, func(s nldump.Socket) (none struct{}, keep bool) {
+		all[ListenerAt(s.Local)] = s.Owner
+		return none, false
+	})
+	return all, describeListing(err)
+}
+
 // Queues holds the number of connections that are waiting for each of this host's listeners to accept them.
 type Queues map[Listener]int
 
