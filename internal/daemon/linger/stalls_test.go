@@ -35,8 +35,9 @@ func TestStallsOnlyCountWhileTheOldMasterIsHeard(t *testing.T) {
 	wantWatch("after the freeze", true)
 }
 
-func TestRelayToADeadOldMasterEndsBeforeItsClientsRetransmit(t *testing.T) {
+func TestDefaultRelayToADeadOldMasterEndsBeforeItsClientsRetransmit(t *testing.T) {
 	p := newPair(t, longest, longest)
+	p.successor.view.Routers[0].LingerDerived = true
 	p.handOver()
 	p.passUnheard(2*time.Second + 2*peermsg.EveryInLinger)
 	p.successor.want("after a freeze of 2 s", "relay")
