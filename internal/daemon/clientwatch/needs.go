@@ -1,14 +1,18 @@
 package clientwatch
 
 import (
+	"context"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/linux/nldump"
+	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
@@ -26,9 +30,9 @@ const (
 	firstEphemeral = 32768
 )
 
-// needs finds the ports on which every node has to listen, because clients use them. That knowledge travels with the
-// VIP: the master learns it from its connections, backups copy it, and a node that has just started gets it from any
-// other. The zero value is ready to use.
+// needs finds the ports on which every node has to listen, because clients use a tracked server there. That knowledge
+// travels with the VIP: the master learns it from its connections, backups copy it, and a node that has just started
+// gets it from any other. The zero value is ready to use.
 type needs struct {
 	sightings map[netip.AddrPort]sightings // by VIP and port
 	ports     map[blockPort]need
@@ -89,14 +93,21 @@ func (n *needs) hear(now time.Time, peers FromPeers) map[string][]string {
 
 // learn updates the needed ports of the blocks that this node holds, both here and in all. listeners are this host's
 // listening sockets.
-func (n *needs) learn(all map[string]doctor.Ports, held map[string]bool, c *config.Config, listeners []facts.Listener) {
+func (n *needs) learn(
+	ctx context.Context, all map[string]doctor.Ports, held map[string]bool, c *config.Config, listeners []facts.Listener,
+) {
+	owners := sync.OnceValue(func() map[tcpconn.Listener]nldump.Owner {
+		owners, _ := tcpconn.Owners(ctx) // without them, we learn nothing
+		return owners
+	})
 	for at, seen := range n.sightings {
 		if seen.count < minSightings {
 			continue
 		}
 		delete(n.sightings, at)
 		for _, v := range c.Blocks() {
-			if held[v.Name] && slices.Contains(v.VIPs(), at.Addr()) && listensOnBackups(at, listeners, c.VIPs()) {
+			canCompare := held[v.Name] && slices.Contains(v.VIPs(), at.Addr()) && listensOnBackups(at, listeners, c.VIPs())
+			if canCompare && sharesOwner(owners(), at.Port(), doctor.TrackedPorts(c, v)) {
 				key := blockPort{v.Name, doctor.PortName(at.Port(), "tcp")}
 				n.ports[key] = need{confirmed: seen.last, served: true}
 				p := all[v.Name]
@@ -116,6 +127,20 @@ func (n *needs) learn(all map[string]doctor.Ports, held map[string]bool, c *conf
 			all[key.block] = p
 		}
 	}
+}
+
+// sharesOwner reports whether a port belongs to the same server as one of the tracked ports.
+func sharesOwner(owners map[tcpconn.Listener]nldump.Owner, port uint16, tracked []uint16) bool {
+	isTracked := make(map[nldump.Owner]bool)
+	for l, owner := range owners {
+		isTracked[owner] = isTracked[owner] || slices.Contains(tracked, l.Port)
+	}
+	for l, owner := range owners {
+		if l.Port == port && isTracked[owner] {
+			return true
+		}
+	}
+	return false
 }
 
 // listensOnBackups reports whether a server that listens at a VIP and port would do so without the VIP too. One with a

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -57,6 +58,24 @@ func TestPortsWithClientsAreNeededForADay(t *testing.T) {
 	}
 	if p := d.ports(now.Add(2*needMemory), FromPeers{}); len(p.Needed) > 0 {
 		t.Errorf("after two days, %q are still needed", p.Needed)
+	}
+}
+
+func TestPortOfAnotherServerIsNotNeeded(t *testing.T) {
+	const nobody = 65534
+	d := newDatabase(t)
+	socket, err := d.listeners[9100].(*net.TCPListener).SyscallConn()
+	testenv.Must(t, err)
+	testenv.Must(t, socket.Control(func(fd uintptr) { err = syscall.Fchown(int(fd), nobody, nobody) }))
+	testenv.Must(t, err)
+	t.Cleanup(d.connect(d.client, "192.0.2.100:5432"))
+	t.Cleanup(d.connect(d.client, "192.0.2.100:9100"))
+	var needed []string
+	for range minSightings {
+		needed = d.ports(time.Now(), FromPeers{}).Needed
+	}
+	if !slices.Equal(needed, []string{"5432/tcp"}) {
+		t.Errorf("the needed ports are %q, want only 5432/tcp", needed)
 	}
 }
 
