@@ -14,17 +14,13 @@ import (
 )
 
 // Desired returns the State that the host needs for all services that list one of the host's addresses as a real
-// server, or that still have Host.Sessions. If no service lists the host but they all share one pool, the host is set
-// up for all of them unless it's a node, so that it can enter and leave that pool without a new config.
-//
-// If that leaves no service, the error wraps ErrNoService and lists the addresses of the host.
+// server, or that still have Host.Sessions. If there is no such service, the error wraps ErrNoService and lists the
+// addresses of the host.
 func Desired(cluster Cluster, host Host) (State, error) {
-	listed := slices.ContainsFunc(cluster.Services, func(s Service) bool { return len(host.listing(s)) > 0 })
-	spare := !listed && !cluster.Directs && cluster.hasOnePool()
 	n := newNeeds(host.MTU)
 	for _, service := range cluster.Services {
 		members := host.listing(service)
-		if len(members) == 0 && (spare || host.hasSessions(service)) {
+		if len(members) == 0 && host.hasSessions(service) {
 			members = host.likelyListing(service, cluster.VIPs)
 		}
 		for _, m := range members {
@@ -38,7 +34,7 @@ func Desired(cluster Cluster, host Host) (State, error) {
 	}
 	state := n.state(cluster.VIPs)
 	state.Directs = cluster.Directs
-	state.Unlisted = !listed
+	state.Unlisted = !cluster.lists(host)
 	if !state.Directs {
 		state.addSilences()
 	}

@@ -253,8 +253,8 @@ func TestDesiredErrors(t *testing.T) {
 		is      error
 	}{
 		{
-			name:    "a host without an address in the pool's family",
-			service: service("web", "dr", "[2001:db8::100]:80", "2001:db8::11"),
+			name:    "a host of no service",
+			service: web,
 			host:    host("lo", "127.0.0.1", "eth0", "192.0.2.13", "eth1", "10.0.0.13", "eth0", "fe80::1"),
 			want:    "no service lists an address of this host (it has 192.0.2.13 on eth0, 10.0.0.13 on eth1)",
 			is:      ErrNoService,

@@ -371,7 +371,7 @@ func (k *keeperRun) report() {
 	case r.Idle != "":
 		k.Tell(r.Idle)
 	case k.state.Unlisted:
-		k.Tell("set up for " + strings.Join(r.Services, ", ") + ", although this host's config doesn't list it")
+		k.Tell("no longer a real server; waiting for the connections to " + strings.Join(r.Services, ", "))
 	default:
 		k.Tell("real server of " + strings.Join(r.Services, ", "))
 	}

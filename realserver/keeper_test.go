@@ -258,8 +258,7 @@ func TestKeeperAppliesChangedConfiguration(t *testing.T) {
 			t.Errorf("after SIGHUP: record %+v", r)
 		}
 
-		k.config = cluster(service("web", "dr", "192.0.2.100:80", "192.0.2.12"),
-			service("db", "dr", "192.0.2.101:5432", "192.0.2.21"))
+		k.config = cluster(service("web", "dr", "192.0.2.100:80", "192.0.2.12"))
 		k.stamp = "4"
 		k.advance(2 * time.Second)
 		k.expectVIPs("after no service names the host")

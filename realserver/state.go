@@ -21,9 +21,9 @@ func Owns(ifname string) bool {
 // State is what a host needs to be a real server. Every item lists the services that
 // need it. The slices are sorted and have no duplicates.
 type State struct {
-	// Own holds the addresses of this host that services list as real servers, or would list.
+	// Own holds the addresses of this host that services list as real servers, or did list.
 	Own []HostAddress `json:"own"`
-	// Unlisted is true if no service lists this host; see Desired.
+	// Unlisted is true if no service lists this host, which is only set up until its connections finish.
 	Unlisted bool `json:"unlisted,omitempty"`
 	// Endpoints are the local addresses of the TCP connections of the services.
 	Endpoints []netip.AddrPort `json:"endpoints"`

@@ -11,11 +11,31 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// This file decides when a host is set up for a service that doesn't list it. That can't be the rule for every
-// service, because a host that has a VIP can no longer be a client of it, as a web server is of its database.
+// This file handles a host that's about to enter a pool, or has just left one.
 
-// hasOnePool reports whether all services of an IP family have the same servers. A real server can then only be meant
-// for that pool.
+// Missing returns the addresses that every service would have to list to make the host a real server. It returns none
+// if the host is a node or is already listed. It doesn't choose between several pools either, because a host that has a
+// VIP can no longer be a client of it, as a web server is of its database.
+func (c Cluster) Missing(host Host) (addresses []netip.Addr) {
+	if c.Directs || c.lists(host) || !c.hasOnePool() {
+		return nil
+	}
+	for _, service := range c.Services {
+		for _, m := range host.likelyListing(service, c.VIPs) {
+			if !slices.Contains(addresses, m.server.Addr()) {
+				addresses = append(addresses, m.server.Addr())
+			}
+		}
+	}
+	return addresses
+}
+
+// lists reports whether any service lists the host.
+func (c Cluster) lists(host Host) bool {
+	return slices.ContainsFunc(c.Services, func(s Service) bool { return len(host.listing(s)) > 0 })
+}
+
+// hasOnePool reports whether all services of an IP family have the same servers.
 func (c Cluster) hasOnePool() bool {
 	pools := map[bool][]netip.Addr{} // by whether the listener is IPv4
 	for _, service := range c.Services {
@@ -115,7 +135,9 @@ func (r *Runner) Desired(ctx context.Context, cluster Cluster, host Host) (State
 		return state, stateErr
 	}
 	for _, c := range open {
-		if slices.Contains(leaving, c.Local.Addr()) && !slices.Contains(host.Sessions, c.Local) {
+		// A program on this host only reaches its own server while the VIP is here, so waiting for it might never end.
+		isLocal := slices.ContainsFunc(host.Addresses, func(a HostAddress) bool { return a.Address == c.Remote.Addr() })
+		if !isLocal && slices.Contains(leaving, c.Local.Addr()) && !slices.Contains(host.Sessions, c.Local) {
 			host.Sessions = append(host.Sessions, c.Local)
 		}
 	}

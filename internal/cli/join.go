@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"slices"
 	"strings"
@@ -75,15 +76,20 @@ func (c *joinCommand) run(ctx context.Context, address, typed string) error {
 	if err != nil {
 		return usage(err)
 	}
+	host, err := realserver.ReadHost()
+	if err != nil {
+		return usage(err)
+	}
 	welcome, err := node.Join(ctx)
 	if err != nil {
 		return usage(err)
 	}
-	joined, err := setup.Accept(source.File{Path: site.Path, Node: c.config.Node}, token, welcome)
+	missing := func(cfg *config.Config) []netip.Addr { return realserverCluster(cfg).Missing(host) }
+	joined, err := setup.Accept(source.File{Path: site.Path, Node: c.config.Node}, token, welcome, missing)
 	if err != nil {
 		return usage(err)
 	}
-	startup, err := examineJoined(ctx, joined.Config, welcome)
+	startup, err := examineJoined(ctx, joined.Config, welcome, host)
 	if err != nil {
 		return usage(err)
 	}
@@ -94,7 +100,7 @@ func (c *joinCommand) run(ctx context.Context, address, typed string) error {
 	steps, finish := startup.Steps(site), c.finishNode
 	if welcome.RealServer {
 		fmt.Fprintf(c.stdout, "Got the VIPs and services from %s, and wrote %s.\n", welcome.From, site.Path)
-		finish = func(ctx context.Context) error { return c.finishServer(ctx, joined.Config, startup) }
+		finish = func(ctx context.Context) error { return c.finishServer(ctx, joined, startup) }
 	} else {
 		fmt.Fprintf(c.stdout, "Got the config and the pair key from %s, and wrote %s and %s.\n",
 			welcome.From, site.Path, setup.KeyPath(site.Path))
@@ -126,17 +132,15 @@ func (c *joinCommand) token(address, typed string) (secret.Token, error) {
 }
 
 // examineJoined checks this host with the config that it has received.
-func examineJoined(ctx context.Context, cfg *config.Config, welcome api.Welcome) (*setup.Startup, error) {
+func examineJoined(
+	ctx context.Context, cfg *config.Config, welcome api.Welcome, host realserver.Host,
+) (*setup.Startup, error) {
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	if !welcome.RealServer {
 		return setup.ExamineNode(ctx, cfg, welcome.Ports, preflight.Listen(ctx, cfg, false /* ownAdverts */))
 	}
-	host, err := realserver.ReadHost()
-	if err != nil {
-		return nil, err
-	}
-	_, err = realserver.Desired(realserverCluster(cfg), host)
+	_, err := realserver.Desired(realserverCluster(cfg), host)
 	if errors.Is(err, realserver.ErrNoService) {
 		err = fmt.Errorf("%w%s", err, phrase.Remedy("add it to real in the config on that node, and repeat this command"))
 	}
@@ -174,7 +178,7 @@ func (c *joinCommand) finishNode(ctx context.Context) error {
 }
 
 // finishServer waits until the kernel has the real server's settings, and prints those that it lacks.
-func (c *joinCommand) finishServer(ctx context.Context, cfg *config.Config, startup *setup.Startup) (err error) {
+func (c *joinCommand) finishServer(ctx context.Context, joined *setup.Joined, startup *setup.Startup) (err error) {
 	const setupTimeout = 10 * time.Second
 	quiet := output{stdout: io.Discard, stderr: io.Discard}
 	server := realserverCommand{output: quiet, configFlags: c.configFlags, daemonFlags: unitDaemon()}
@@ -193,12 +197,12 @@ func (c *joinCommand) finishServer(ctx context.Context, cfg *config.Config, star
 		return err
 	case !isReady:
 		fmt.Fprint(c.stdout, "\n", render.Findings(wrong, c.paint()))
-	case state.Unlisted:
+	case len(joined.Added) > 0:
 		fmt.Fprintf(c.stdout, "\nOK: %s is set up for %s. To send it clients, add it to real on a node and reload.\n",
-			cfg.Node, phrase.Few(state.Services()))
+			joined.Config.Node, phrase.Few(state.Services()))
 	default:
 		fmt.Fprintf(c.stdout, "\nOK: %s is set up for %s, and gets clients once it passes the nodes' health checks.\n",
-			cfg.Node, phrase.Few(state.Services()))
+			joined.Config.Node, phrase.Few(state.Services()))
 	}
 	isRouted := isReady && len(state.Replies) > 0
 	if len(startup.Afterward) > 0 && !isRouted {

@@ -34,7 +34,7 @@ func newRealserver(out output) *cobra.Command {
 		Short: "Set up this host as a real server",
 		Long: `Set up this host's network so that it can be a real server. haldir reads the same config as
 the nodes, and prepares the host for every service that lists one of its addresses as a real
-server or sorry server. If all services share one pool, the host doesn't have to be listed.
+server or sorry server.
 
 The changes depend on the service's forwarding mode:
   dr    adds the VIP to lo and hides it from ARP, or redirects its packets
@@ -95,8 +95,7 @@ func (c *realserverCommand) state(ctx context.Context) (realserver.State, error)
 		return state, usage(err)
 	}
 	if state.Unlisted {
-		fmt.Fprintf(c.stderr, "This host only gets new clients if the nodes' config lists it. Its own copy doesn't "+
-			"(it has %s).\n", host)
+		fmt.Fprintf(c.stderr, "No service lists this host (it has %s), but it still has connections.\n", host)
 	}
 	return state, err
 }

@@ -255,8 +255,8 @@ func TestKeeperFromStartToStop(t *testing.T) {
 	}
 	otherServer := strings.Replace(serverService, `"192.0.2.1"`, `"192.0.2.7"`, 1)
 	s.configure(otherServer)
-	s.awaitNote("although this host's config doesn't list it")
-	s.awaitVIPs("192.0.2.100/32")
+	s.awaitNote("no service lists an address of this host")
+	s.awaitVIPs()
 	s.configure(serverService)
 	if err := s.cmd.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)

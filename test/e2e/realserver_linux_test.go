@@ -28,8 +28,8 @@ func TestRealserverByHand(t *testing.T) {
 	m := newMachine(t)
 	cluster := routerOn("lan") + served
 	config := writeConfig(t, cluster)
-	otherPools := strings.NewReplacer(`"192.0.2.1"`, `"192.0.2.8"`, `"192.0.2.1:`, `"192.0.2.9:`).Replace(cluster)
-	elsewhere := writeConfig(t, otherPools)
+	otherServers := strings.ReplaceAll(cluster, `address = "192.0.2.1`, `address = "192.0.2.9`)
+	elsewhere := writeConfig(t, otherServers)
 	steps := []struct {
 		args   []string
 		status int

@@ -16,16 +16,22 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/admission"
 	"github.com/haldir-lb/haldir/internal/secret"
 	"github.com/haldir-lb/haldir/internal/util/phrase"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
 // Joined has the files that haldir join has received, which work on this host and replace nothing of another pair.
 type Joined struct {
 	Config *config.Config
-	files  []config.Text // in the order in which to write them
+	// Added has the addresses of this host that are in the pools of Config, but not in the nodes' config.
+	Added []netip.Addr
+	files []config.Text // in the order in which to write them
 }
 
+// Missing returns the addresses that a config's pools would need to make this host a real server.
+type Missing func(*config.Config) []netip.Addr
+
 // Accept checks a node's answer against the token and this host. It changes nothing.
-func Accept(here source.File, token secret.Token, welcome api.Welcome) (*Joined, error) {
+func Accept(here source.File, token secret.Token, welcome api.Welcome, missing Missing) (*Joined, error) {
 	if welcome.RealServer != token.ForRealServers() {
 		return nil, fmt.Errorf("the answer is for another kind of machine than the token is, so a host that has this "+
 			"token may be posing as the node%s", phrase.Remedy("see SECURITY.md, and get a token for only this host"))
@@ -40,7 +46,10 @@ func Accept(here source.File, token secret.Token, welcome api.Welcome) (*Joined,
 	options := here.Options(!welcome.RealServer)
 	options.Ahead = true
 	cfg, err := load.Texts(placed, options)
+	var added []netip.Addr
 	if err == nil && welcome.RealServer { // another real server may have answered, so take no script or other setting
+		added = missing(cfg)
+		addToPools(cfg.Services, added)
 		placed = []config.Text{{Name: placed[0].Name, Text: admission.RealServerConfig(cfg)}}
 		cfg, err = load.Texts(placed, options)
 	}
@@ -53,7 +62,7 @@ func Accept(here source.File, token secret.Token, welcome api.Welcome) (*Joined,
 			phrase.Remedyf("remove [node] name from the config on %s, and reload it", cfg.Node))
 	}
 
-	j := &Joined{Config: cfg, files: placed}
+	j := &Joined{Config: cfg, Added: added, files: placed}
 	if !welcome.RealServer {
 		j.files = append(j.files, config.Text{Name: KeyPath(here.Path), Text: welcome.Key})
 	}
@@ -70,6 +79,18 @@ func Accept(here source.File, token secret.Token, welcome api.Welcome) (*Joined,
 		}
 	}
 	return j, nil
+}
+
+// addToPools adds each address to every service that has a server of its IP family, with that server's port.
+func addToPools(services []config.Service, addresses []netip.Addr) {
+	for i, service := range services {
+		for _, address := range addresses {
+			sameFamily := func(r config.Real) bool { return r.Address.Is4() == address.Is4() }
+			if other, found := slicesx.Find(service.RemoteServers(), sameFamily); found {
+				services[i].Real = append(services[i].Real, config.Real{Address: address, Port: other.Port})
+			}
+		}
+	}
 }
 
 // mayReplace reports whether a file is missing, the same as the new one, the package's example, or what an earlier
