@@ -44,6 +44,7 @@ type otherConfig struct {
 	digest       string
 	files        []config.Text
 	differences  []string // the differences from this node's config, one line each
+	listsUs      bool     // this node is one of its nodes
 	comparedWith string   // the digest of this node's config when the differences were computed
 }
 
@@ -214,6 +215,7 @@ func (c *configs) compare(running *config.Config, known otherConfig, theirs api.
 		known.differences = reload.ErrorLines(err)
 	} else {
 		known.differences = load.Changes(running, other)
+		known.listsUs = other.Directs()
 	}
 	return known
 }

@@ -39,6 +39,7 @@ func (p *Syncer) Run(ctx context.Context) {
 		return nil
 	})
 	for {
+		p.reinstateRenamed(ctx)
 		p.node.RereadAdvertKeys(ctx)
 		p.ExchangeAll(ctx)
 		p.askUnheard()
@@ -210,6 +211,12 @@ func (p *Syncer) exchangeWith(ctx context.Context, other peermsg.Peer) error {
 		return err
 	}
 	p.configs.handle(answeredAt{node: other.Node, iface: other.Interface, address: other.From})
+	if p.configs.listsThisNode(theirs) {
+		_ = p.node.Visit(ctx, func(v nodeview.View, _ *override.Store) error { // or else after the next sync
+			p.reinstate(v, "the pair's config lists this node again")
+			return nil
+		})
+	}
 	return nil
 }
 

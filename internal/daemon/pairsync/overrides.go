@@ -200,6 +200,7 @@ func (p *Syncer) resumeMaintenance(v nodeview.View, store *override.Store) {
 	switch {
 	case record.Waits(): // a crash kept this node from acting on the request
 		p.followMaintenance(v, store)
+	case isRenamed(v, store): // reinstateRenamed is about to end the maintenance
 	case record.Followed() != inMaintenance: // the maintenance file was added or removed while haldir was down
 		p.answer(v, store, api.Override{})
 	}

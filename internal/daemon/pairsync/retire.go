@@ -13,9 +13,11 @@ import (
 )
 
 // This file handles a node that was removed from the config while it was away. It can't run that config, so when it
-// returns, it goes into maintenance mode instead, which keeps it out of the election across reboots.
+// returns, it goes into maintenance mode instead, which keeps it out of the election across reboots. That only
+// applies to the name that was removed, and only until the pair's config lists this node again.
 
-// Retired is the reason for the maintenance of a node that the pair has removed from its config.
+// Retired is the reason for the maintenance of a node that the pair has removed from its config. It's what sets that
+// maintenance apart from an operator's, and nodes have it on disk, so it can't change.
 const Retired = "removed from the pair's config, so uninstall haldir or add the node back first"
 
 // removes reports whether the config next drops the named node from the pair.
@@ -38,6 +40,51 @@ func (p *Syncer) retire(ctx context.Context) error {
 	defer cancel()
 	_, err = p.Maintenance(ctx, api.MaintenanceRequest{On: true, Force: true, Reason: Retired})
 	return err
+}
+
+func isRetired(v nodeview.View) bool { return v.Maintenance != nil && v.Maintenance.Reason == Retired }
+
+// isRenamed reports whether this node has retired under another name, in which case its present name has no record of
+// the maintenance.
+func isRenamed(v nodeview.View, store *override.Store) bool {
+	return isRetired(v) && !store.MaintenanceOf(v.Config.Node).Followed()
+}
+
+// reinstateRenamed ends a retirement under an earlier name. It needs no other node, because they may all be down.
+func (p *Syncer) reinstateRenamed(ctx context.Context) {
+	_ = p.node.Visit(ctx, func(v nodeview.View, store *override.Store) error {
+		if isRenamed(v, store) {
+			p.reinstate(v, "this node has a new name")
+		}
+		return nil
+	})
+}
+
+// reinstate returns this node to the election in the background, if it's retired.
+func (p *Syncer) reinstate(v nodeview.View, because string) {
+	if !isRetired(v) {
+		return
+	}
+	p.env.Go(func() {
+		ctx, cancel := context.WithTimeout(p.env.As("haldir, because "+because), api.HandoverBound)
+		defer cancel()
+		if _, err := p.Maintenance(ctx, api.MaintenanceRequest{Force: true}); err != nil {
+			p.env.Log.Error("cannot end the maintenance; retrying", "error", err)
+		}
+	})
+}
+
+// listsThisNode reports whether a response comes from a node whose config lists this one. The config doesn't count if
+// it's unconfirmed, or if that node has missed a change itself, as another removed node has.
+func (c *configs) listsThisNode(theirs api.Exchange) bool {
+	for _, known := range c.state().partners {
+		if known.Stamp > theirs.Confirmed.Stamp {
+			return false
+		}
+	}
+	other := c.others()[theirs.Node]
+	isSame := theirs.Digest == c.reloader.State().Config.Digest()
+	return !theirs.Waits && (isSame || (other.digest == theirs.Digest && other.listsUs))
 }
 
 // askUnheard syncs in the background with the nodes that are away, at the addresses where they last answered. It only
