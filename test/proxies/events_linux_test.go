@@ -24,7 +24,6 @@ const (
 	unserved       flaw = "unserved"        // new clients got no answer
 	keepAliveStuck flaw = "keep-alive-hung" // that client got no more answers
 	streamStuck    flaw = "stream-hung"     // nor did that one
-	streamLate     flaw = "stream-late"     // it only got them at the end of the linger
 	failed         flaw = "failed"          // a request failed
 	cut            flaw = "cut"             // a connection that the proxy was serving broke
 	refused        flaw = "refused"         // haldir wouldn't hand over
@@ -39,12 +38,10 @@ type event struct {
 	play func(*pair)
 	// onlyProbes turns off the comparison of the nodes' answers, whose requests are meant to reach the backend.
 	onlyProbes bool
-	tolerates  flaw // a known limit, which the table shows but which doesn't fail the cell
 }
 
 var events = []event{
-	// Until a client sends something, a hung proxy looks like a full one with idle connections, which have to linger.
-	{name: "quiet-hang", play: (*pair).quietHang, tolerates: streamLate},
+	{name: "quiet-hang", play: (*pair).quietHang},
 	{name: "limit", play: (*pair).limit},
 	{name: "idle", play: (*pair).idle, onlyProbes: true},
 	{name: "kill", play: func(p *pair) { p.fails(p.web1.proxy.Kill) }},
@@ -135,7 +132,6 @@ func (p *pair) quietHang() {
 	p.web1.proxy.Suspend()
 	p.expect(unserved, p.within(outcomeTimeout, p.web2.holdsVIP))
 	resumed := func() bool { return p.clients.stream.read().web2 > 0 }
-	p.expect(streamLate, p.within(outcomeTimeout, resumed))
 	p.expect(streamStuck, p.within(outcomeTimeout, resumed))
 }
 

@@ -115,7 +115,7 @@ func (c cell) play(t *testing.T, name string, v version, allowed func(flaw) bool
 		o = outcome{p.flaws, waits}
 		t.Log("outcome:", o)
 		for _, f := range p.flaws {
-			if f != c.event.tolerates && !allowed(f) {
+			if !allowed(f) {
 				t.Errorf("flaw: %s", f)
 			}
 		}

@@ -25,6 +25,8 @@ type LingerHost interface {
 	OpenConnections([]netip.Addr) ([]tcpconn.Connection, error)
 	// Flows returns the open TCP sockets whose local address is one of the given ones, with their activity.
 	Flows(context.Context, []netip.Addr) ([]tcpconn.Flow, error)
+	// Suspended reports whether the server of some flows is suspended; see tcpconn.Suspended.
+	Suspended(ctx context.Context, flows []tcpconn.Flow, programs []string) bool
 	// Listeners returns the addresses and ports on which this host accepts TCP connections.
 	Listeners() ([]netip.AddrPort, error)
 	// Refused returns the lingering VIP and port of each connection from its own programs that this host has just refused.
@@ -85,6 +87,10 @@ func (*Kernel) Relayed(r relay.Relay) (relay.Tally, error) { return relay.Relaye
 
 func (*Kernel) Flows(ctx context.Context, at []netip.Addr) ([]tcpconn.Flow, error) {
 	return tcpconn.Flows(ctx, at)
+}
+
+func (*Kernel) Suspended(ctx context.Context, flows []tcpconn.Flow, programs []string) bool {
+	return tcpconn.Suspended(ctx, flows, programs)
 }
 
 func (*Kernel) StrandedSockets(at []netip.Addr) ([]tcpconn.Socket, error) {

@@ -23,6 +23,8 @@ type Lingering struct {
 	Leaving []relay.Hidden
 	// Stuck lists those of the Hidden VIPs whose server accepts no new clients, so that it may hang.
 	Stuck []netip.Addr
+	// Programs names the processes that the trackers of the Stuck VIPs look for.
+	Programs []string
 	// Services holds the IPVS services on the Hidden VIPs that stay in the kernel in the meantime.
 	Services map[ipvsctl.ServiceKey]KeptService
 	// Gone lists the VIPs that another node holds, and on which none of this node's connections can continue.
@@ -47,6 +49,7 @@ func (l Lingering) HasRules() bool { return len(l.Relays)+len(l.Hidden)+len(l.Le
 func (l Lingering) Equal(other Lingering) bool {
 	return slices.Equal(l.Gone, other.Gone) &&
 		slices.Equal(l.Stuck, other.Stuck) &&
+		slices.Equal(l.Programs, other.Programs) &&
 		slices.Equal(l.Lost, other.Lost) &&
 		maps.Equal(l.Services, other.Services) &&
 		reflect.DeepEqual(l.Relays, other.Relays) &&

@@ -10,6 +10,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/nodeview"
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
 	"github.com/haldir-lb/haldir/internal/track"
+	"github.com/haldir-lb/haldir/internal/util/slicesx"
 	"github.com/haldir-lb/haldir/internal/util/timex"
 )
 
@@ -17,7 +18,8 @@ import (
 // if it can linger. Its connections stay for as long as it serves them, and we reset the ones it doesn't.
 
 const (
-	// quietTime is how long a server that has ignored a short request must do nothing at all before the linger ends.
+	// quietTime is how long a server that's suspended, or has ignored a short request, must do nothing at all before the
+	// linger ends.
 	quietTime = time.Second
 	// shortestIdle is the least time for which a server may leave all of its connections idle, whatever the linger is.
 	shortestIdle = 30 * time.Second
@@ -29,6 +31,7 @@ type ServerWatch struct {
 	began    time.Time
 	activeAt time.Time // when the server last read or wrote; zero if it hasn't
 	ignored  bool      // it has left a short request unread since then
+	awakeAt  time.Time // when it was last active or not suspended
 }
 
 type flow struct {
@@ -44,9 +47,12 @@ type Service struct {
 }
 
 // See records a reading. It returns the sockets whose clients have waited too long, which the caller has to reset.
-func (w *ServerWatch) See(now time.Time, all []tcpconn.Flow) (expired []tcpconn.Socket, s Service) {
+// suspended is slow, so it's only called while the server does nothing.
+func (w *ServerWatch) See(
+	now time.Time, all []tcpconn.Flow, suspended func() bool,
+) (expired []tcpconn.Socket, s Service) {
 	if w.flows == nil {
-		w.began = now
+		w.began, w.awakeAt = now, now
 	}
 	before := w.flows
 	w.flows = make(map[tcpconn.Connection]flow, len(all))
@@ -75,7 +81,21 @@ func (w *ServerWatch) See(now time.Time, all []tcpconn.Flow) (expired []tcpconn.
 	}
 	w.ignored = w.ignored && !w.activeAt.Equal(now)
 	quiet := now.Sub(timex.Later(w.began, w.activeAt)) >= quietTime
-	return expired, Service{ActiveAt: w.activeAt, Stopped: w.ignored && quiet}
+	if w.activeAt.Equal(now) || !suspended() {
+		w.awakeAt = now
+	}
+	asleep := now.Sub(w.awakeAt) >= quietTime
+	return expired, Service{ActiveAt: w.activeAt, Stopped: asleep || (w.ignored && quiet)}
+}
+
+// watchServer has the director run a ServerWatch for a VIP.
+func (step *Step) watchServer(s vipFacts, ip netip.Addr) {
+	step.Host.Stuck = append(step.Host.Stuck, ip)
+	for _, t := range s.Config.Trackers(*s.router) {
+		if t.Kind == config.TrackProcess {
+			step.Host.Programs = slicesx.Include(step.Host.Programs, t.Subject)
+		}
+	}
 }
 
 // WithService returns s updated with what the server behind Host.Stuck does.

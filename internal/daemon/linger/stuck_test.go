@@ -51,7 +51,7 @@ func TestOnlyConnectionsThatTheServerLeavesWaitingAreReset(t *testing.T) {
 			if reset != never {
 				flows = flows[:1]
 			}
-			expired, service := watch.See(time.Unix(1, 0).Add(elapsed), flows)
+			expired, service := watch.See(time.Unix(1, 0).Add(elapsed), flows, func() bool { return false })
 			if len(expired) > 0 {
 				reset = elapsed
 			}
@@ -61,6 +61,34 @@ func TestOnlyConnectionsThatTheServerLeavesWaitingAreReset(t *testing.T) {
 		}
 		if reset != test.reset || stopped != test.stopped {
 			t.Errorf("%s is reset after %v, and all after %v; want %v and %v", name, reset, stopped, test.reset, test.stopped)
+		}
+	}
+}
+
+func TestSuspendedServerEndsTheLingerUnlessItIsActive(t *testing.T) {
+	const tick = 250 * time.Millisecond
+	tests := map[string]struct {
+		suspendedFor time.Duration // out of every 4 s
+		active, want bool
+	}{
+		"a suspended server":   {suspendedFor: 4 * time.Second, want: true},
+		"a brief suspension":   {suspendedFor: quietTime - tick},
+		"one suspended worker": {suspendedFor: 4 * time.Second, active: true},
+	}
+	for name, test := range tests {
+		var watch ServerWatch
+		flows := []tcpconn.Flow{{Accepted: true}}
+		stopped := false
+		for elapsed := time.Duration(0); elapsed < 10*time.Second; elapsed += tick {
+			if test.active {
+				flows[0].Transferred++
+			}
+			suspended := func() bool { return elapsed%(4*time.Second) < test.suspendedFor }
+			_, service := watch.See(time.Unix(1, 0).Add(elapsed), flows, suspended)
+			stopped = stopped || service.Stopped
+		}
+		if stopped != test.want {
+			t.Errorf("%s ends the linger: %v", name, stopped)
 		}
 	}
 }

@@ -43,7 +43,8 @@ const shortRequest = 4096
 func (f Flow) IsShort() bool { return f.Unread <= shortRequest }
 
 // Serves reports whether this host has open connections at some addresses, and isn't ignoring them. That's the case if
-// it has just used one, or has no short request waiting. An operator's SSH session doesn't count.
+// it has just used one, or if no short request is waiting and the server isn't suspended. An operator's SSH session
+// doesn't count.
 func Serves(ctx context.Context, addresses []netip.Addr) bool {
 	const sshPort, recently = 22, time.Second
 	if len(addresses) == 0 {
@@ -61,5 +62,5 @@ func Serves(ctx context.Context, addresses []netip.Addr) bool {
 		open = true
 		ignores = ignores || (f.Unread > 0 && f.IsShort() && f.SinceReceived >= recently)
 	}
-	return open && !ignores
+	return open && !ignores && !Suspended(ctx, flows, nil)
 }

@@ -71,6 +71,8 @@ func (*Host) Relayed(relay.Relay) (relay.Tally, error) { return relay.Tally{}, n
 
 func (*Host) Flows(context.Context, []netip.Addr) ([]tcpconn.Flow, error) { return nil, nil }
 
+func (*Host) Suspended(context.Context, []tcpconn.Flow, []string) bool { return false }
+
 func (h *Host) StrandedSockets(at []netip.Addr) ([]tcpconn.Socket, error) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
