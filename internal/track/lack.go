@@ -17,7 +17,7 @@ import (
 //     role would otherwise move back and forth.
 //   - A single node stays master, and serves what it can.
 //
-// Messages between nodes also report what a host lacks, but never affect a priority, because any host can forge them.
+// Messages between nodes also report what a host lacks, but never lower a priority, because any host can forge them.
 
 // flapTime limits flapping. If a Lack returns within flapTime, it keeps counting until it has been gone for flapTime.
 // So the role does not follow an interface that appears and disappears again and again.
@@ -37,7 +37,7 @@ type Lack struct {
 	Tried bool `json:"tried,omitempty"`
 	// Minor is true if most clients are served despite the lack. Such a lack affects only the priority.
 	Minor bool `json:"minor,omitempty"`
-	// DefaultRoute is set in a lack that 0.13.0 saved for a lost default route, which doesn't lower the priority.
+	// DefaultRoute is the IP family whose default route has vanished, or zero for any other lack.
 	DefaultRoute vrrp.Family `json:"default_route,omitempty"`
 }
 
@@ -57,13 +57,15 @@ type LackRecord struct {
 	ended    time.Time // when the last lack stopped counting; zero if none has
 }
 
-// See records what a host lacks now. patience is how long a lack has to last before it counts, and how long it then
-// has to be gone before it stops.
-func (r *LackRecord) See(now time.Time, found Lack, patience time.Duration) {
+// Patience is how long a lack has to last before it counts, and how long it then has to be gone before it stops.
+type Patience struct{ Begin, End time.Duration }
+
+// See records what a host lacks now.
+func (r *LackRecord) See(now time.Time, found Lack, patience Patience) {
 	before := r.debounce.Status()
 	r.Lack = found
 	r.latest = cmp.Or(found.What, r.latest)
-	r.debounce.DownDelay = patience
+	r.debounce.DownDelay = patience.Begin
 	healthy := found.What == ""
 	r.debounce.See(now, healthy)
 
@@ -77,7 +79,7 @@ func (r *LackRecord) See(now time.Time, found Lack, patience time.Duration) {
 	case begins && flaps:
 		r.debounce.UpDelay = flapTime
 	case begins:
-		r.debounce.UpDelay = patience
+		r.debounce.UpDelay = patience.End
 	}
 }
 

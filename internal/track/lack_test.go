@@ -36,7 +36,7 @@ func TestLackCountsAfterAWhile(t *testing.T) {
 		{203 * time.Second, Lack{}, false, "as after the first time"},
 	}
 	for _, step := range steps {
-		r.See(start.Add(step.at), step.found, patience)
+		r.See(start.Add(step.at), step.found, Patience{Begin: patience, End: patience})
 		if r.Counts() != step.counts {
 			t.Errorf("%s (%v): counts %v, want %v", step.when, step.at, r.Counts(), step.counts)
 		}

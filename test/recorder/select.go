@@ -18,18 +18,21 @@ var general = []string{mainStory, "drill", "refused"}
 // subjects says which fields each of the other stories covers. A field is given as a prefix of its line in package
 // formats' list.
 var subjects = map[string][]string{
-	"handed":       {"policy.json $.routers", "datagram $.routers[].wait"},
-	"busy":         {"policy.json $.trackers"},
-	"patient":      {"policy.json $.trackers"},
-	"many":         {"datagram $.alike"},
-	"crash-loop":   {"verdict.json"},
-	"conntrack":    {"datagram $.conntrack"},
-	"failed":       {"failed.json", "health.json"},
-	"removed":      {"leaving.json"},
-	"members":      {"partner/Members"},
-	"paused":       {"policy.json $.routers"},
-	"anycast":      {"anycast.json"},
-	"lost-route":   {"policy.json $.routers", "datagram $.routers[].routes", "datagram $.routers[].no_routes"},
+	"handed":     {"policy.json $.routers", "datagram $.routers[].wait"},
+	"busy":       {"policy.json $.trackers"},
+	"patient":    {"policy.json $.trackers"},
+	"many":       {"datagram $.alike"},
+	"crash-loop": {"verdict.json"},
+	"conntrack":  {"datagram $.conntrack"},
+	"failed":     {"failed.json", "health.json"},
+	"removed":    {"leaving.json"},
+	"members":    {"partner/Members"},
+	"paused":     {"policy.json $.routers"},
+	"anycast":    {"anycast.json"},
+	"lost-route": {
+		"policy.json $.routers", "datagram $.routers[].routes", "datagram $.routers[].no_routes",
+		"datagram $.routers[].vanished_routes",
+	},
 	"missing-port": {"verdict.json $.silent", "datagram $.routers[].needed", "datagram $.routers[].missing"},
 	"serving":      {"datagram $.routers[].unloaded", "datagram $.routers[].follows", "events.jsonl $.name"},
 }

@@ -40,7 +40,7 @@ func (c *clients) inputs(v nodeview.View, h *health) clientwatch.Inputs {
 func (c *clients) derive(v nodeview.View, h *health, restarts track.Restarts) map[string]clientwatch.Finding {
 	if h.probes != nil {
 		in := c.inputs(v, h)
-		in.NoDefaultRoute = v.Reach.Vanished
+		in.Routes = v.Reach.Routes
 		c.findings = in.Findings()
 		for target, tracker := range v.Checks {
 			if tracker.Weight == 0 && tracker.OfServer() && restarts.Excuses(target) {

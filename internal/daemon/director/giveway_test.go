@@ -19,6 +19,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/vrrp"
 )
 
 // givesWayWithin is how long it takes at most until a fault that haldir infers has moved the VIP.
@@ -41,6 +42,8 @@ func startCompared(t *testing.T, change func(*config.VRRP)) comparedPair {
 		if change != nil {
 			change(&n.config.VRRP[0])
 		}
+		n.host.Route = routeThrough(n.config.VRRP[0].Interface)
+		n.usedWays.Store(&[]string{"10.5.0.0/24", "IPv4 default route in the VIP's routing table"})
 		ports := p.ports[n.config.Node]
 		ports.Store(&healthyPorts)
 		n.inspector = func(*config.Config) clientwatch.Inspection {
@@ -88,14 +91,30 @@ func withPorts(faulty doctor.Ports) inferredFault {
 	}
 }
 
-func (p comparedPair) setDefaultRoute(node string, broken bool) {
-	host := p.nodes[node].host
-	locked(&host.Mu, func() {
-		host.Route = nil
-		if broken {
-			host.Route = func(netip.Addr) (netif.Route, error) { return netif.Route{}, syscall.ENETUNREACH }
+// routeThrough returns a routing table with a default route through an interface, or with none if the name is empty.
+func routeThrough(ifname string) func(netip.Addr) (netif.Route, error) {
+	return func(netip.Addr) (netif.Route, error) {
+		if ifname == "" {
+			return netif.Route{}, syscall.ENETUNREACH
 		}
-	})
+		return netif.Route{Interface: ifname}, nil
+	}
+}
+
+func (n *testNode) setRoute(ifname string) {
+	locked(&n.host.Mu, func() { n.host.Route = routeThrough(ifname) })
+}
+
+func (p comparedPair) setDefaultRoute(node string, broken bool) {
+	n := p.nodes[node]
+	n.setRoute(map[bool]string{false: n.config.VRRP[0].Interface}[broken])
+}
+
+// loseManagementRoute removes a default route that goes through an interface without VIPs.
+func (p comparedPair) loseManagementRoute(node string) {
+	p.nodes[node].setRoute("eth9")
+	settle(routeEvery)
+	p.nodes[node].setRoute("")
 }
 
 func (p comparedPair) setBackendLink(node string, broken bool) {
@@ -220,6 +239,11 @@ func TestVIPStaysIfMovingItWouldNotHelp(t *testing.T) {
 			p.setLink("lvs1", "eth9", "10.8.0.1/24", true)
 			p.setLink("lvs2", "eth9", "10.9.0.2/24", false)
 		},
+		"a shared network that nothing uses": func(p comparedPair) {
+			p.setLink("lvs1", "eth9", "10.9.0.1/24", true)
+			p.setLink("lvs2", "eth9", "10.9.0.2/24", false)
+		},
+		"a default route that nothing uses": func(p comparedPair) { p.loseManagementRoute("lvs1") },
 		"DHCP renewals": func(p comparedPair) {
 			for range 3 {
 				p.setDefaultRoute("lvs1", true)
@@ -275,11 +299,13 @@ func TestTrackerThatFailsOnBothNodesDisablesNoOther(t *testing.T) {
 	})
 }
 
+func withRouteScript(v *config.VRRP) {
+	v.Notify = &config.Notify{On: map[string]config.NotifyHook{"master": {Command: []string{"/add-route"}}}}
+}
+
 func TestBackupNeedsNoRouteThatAScriptMayAdd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := startCompared(t, func(v *config.VRRP) {
-			v.Notify = &config.Notify{On: map[string]config.NotifyHook{"master": {Command: []string{"/add-route"}}}}
-		})
+		p := startCompared(t, withRouteScript)
 		defer p.end()
 		p.setDefaultRoute("lvs2", true)
 		settle(givesWayWithin)
@@ -297,6 +323,101 @@ func TestBackupNeedsNoRouteThatAScriptMayAdd(t *testing.T) {
 		if err != nil || result.Done {
 			t.Errorf("the failback gives %+v, %v; want a refusal", result, err)
 		}
+	})
+}
+
+func TestRouteThatClientsUseCountsAfterEitherNodeRestarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startCompared(t, nil)
+		defer p.end()
+		p.loseManagementRoute("lvs2")
+		settle(givesWayWithin)
+		p.wantState("without routed clients", api.PairOK)
+		p.nodes["lvs1"].usedWays.Store(&[]string{"IPv4 default route"})
+		settle(3 * routeEvery)
+		p.nodes["lvs1"].usedWays.Store(nil)
+		for _, name := range []string{"lvs1", "lvs2"} {
+			p.nodes[name].replaceDirector()
+			p.wantState("with a new director on "+name, api.PairNotRedundant)
+		}
+	})
+}
+
+func TestNewDirectorKnowsThatARouteHasVanished(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startCompared(t, nil)
+		defer p.end()
+		p.setDefaultRoute("lvs2", true)
+		settle(givesWayWithin)
+		p.nodes["lvs2"].replaceDirector()
+		p.wantState("with a new director", api.PairNotRedundant)
+		if got := p.nodes["lvs2"].priority(); got == vrrp.LastResort {
+			t.Error("the route lowers the priority, although the nodes can compare their routes")
+		}
+	})
+}
+
+func (n *testNode) replaceDirector() {
+	n.killDirector()
+	_ = n.endDirector()
+	n.startDirector()
+	n.reportLinks()
+	settle(10 * time.Second)
+}
+
+func (n *testNode) priority() (priority uint8) {
+	n.onLoop(func() { priority = n.director.tracking.priorities["edge"].Priority })
+	return priority
+}
+
+// wantState fails unless lvs1 reports that state, with the cause "network" for a bad one.
+func (p comparedPair) wantState(when string, want api.PairState) {
+	p.Helper()
+	s, err := p.nodes["lvs1"].director.backend.Status(p.Context())
+	testenv.Must(p, err)
+	if s.Pair.State != want || (want != api.PairOK && s.Pair.Cause != api.CauseNetwork) {
+		p.Errorf("%s, the verdict is %q", when, s.Pair.Text)
+	}
+}
+
+// The other node may run keepalived, or port 9513 may be closed.
+func TestVanishedRouteLowersThePriorityWithoutStatusMessages(t *testing.T) {
+	testenv.Simulation(t)
+	synctest.Test(t, func(t *testing.T) {
+		p := startCompared(t, nil)
+		defer p.end()
+		for _, n := range p.nodes {
+			n.reportLinks()
+		}
+		p.wire.setCut(true)
+		settle(givesWayWithin)
+		for _, step := range []struct {
+			first  string
+			broken bool
+		}{{"lvs1", true}, {"lvs2", false}} {
+			p.wantNoMove("after "+step.first+" changed first", func() {
+				p.setDefaultRoute(step.first, step.broken)
+				settle(time.Second)
+				p.setDefaultRoute(peerOf[step.first], step.broken)
+			})
+		}
+		settle(time.Minute)
+		p.setDefaultRoute("lvs1", true)
+		settle(givesWayWithin)
+		p.wantOnlyMaster("without the route", "lvs2")
+	})
+}
+
+func TestBackupNeedsARouteThatItHasHadWithoutTheVIP(t *testing.T) {
+	testenv.Simulation(t)
+	synctest.Test(t, func(t *testing.T) {
+		p := startCompared(t, withRouteScript)
+		defer p.end()
+		settle(2*time.Minute + routeEvery)
+		p.setDefaultRoute("lvs2", true)
+		settle(givesWayWithin)
+		p.wantState("without the route", api.PairNotRedundant)
+		p.wantNoMove("without a route on either node", func() { p.setDefaultRoute("lvs1", true) })
 	})
 }
 

@@ -44,6 +44,7 @@ import (
 // testNode runs the processes of one node in a synctest bubble.
 type testNode struct {
 	inspection   clientwatch.Inspection                      // of the firewall
+	usedWays     atomic.Pointer[[]string]                    // see reach.Reading.Used; only while the node holds the VIP
 	inspector    func(*config.Config) clientwatch.Inspection // replaces inspection if it is not nil
 	requestPage  func(context.Context, config.Page, []string) answers.Result
 	needs        desired.Firewall                      // of a configuration that is not in use yet
@@ -293,6 +294,12 @@ func (n *testNode) startDirector() {
 		Post:        func(context.Context, string, []byte) error { return applytest.ErrTest },
 		Inspect:     n.inspect,
 		RequestPage: n.requestPage,
+		SampleTraffic: func(_ context.Context, c *config.Config, _ []netip.Prefix) []string {
+			if used := n.usedWays.Load(); used != nil && c != nil && n.holdsVIP() {
+				return *used
+			}
+			return nil
+		},
 		FirewallNeeds: func(_ context.Context, c *config.Config) desired.Firewall {
 			time.Sleep(n.needsDelay)
 			if n.findNeeds != nil {

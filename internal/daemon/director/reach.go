@@ -3,6 +3,7 @@ package director
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/netip"
 	"syscall"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/reach"
 	"github.com/haldir-lb/haldir/internal/linux/alarm"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
+	"github.com/haldir-lb/haldir/internal/track"
 	"github.com/haldir-lb/haldir/vrrp"
 )
 
@@ -20,32 +22,68 @@ const (
 	routeEvery = 2 * time.Second
 	// routeShare limits the load if such a table has to be listed: we wait this many times as long as that took.
 	routeShare = 100
+	// trafficEvery replaces routeEvery while we sample the traffic. It's an odd time, because a proxy that can't reach a
+	// backend only has a socket during its health checks, and we mustn't always look between two of them.
+	trafficEvery = 1300 * time.Millisecond
 )
 
-// watchReach regularly reads the default routes and passes them to the loop, until ctx is canceled.
+// routePatience returns the patience for a vanished default route that lowers the priority. A master gives way later
+// and recovers sooner than a backup. If both lose the route, or get it back, the VIP would otherwise move to whichever
+// node notices last, or first.
+func routePatience(master bool) track.Patience {
+	const begin, lead = 2 * routeEvery, routeEvery + time.Second
+	if master {
+		return track.Patience{Begin: begin + lead}
+	}
+	return track.Patience{Begin: begin, End: lead}
+}
+
+// watchReach regularly reads the default routes and passes them to the loop, until ctx is canceled. While the nodes
+// differ in a route or network, it also looks for traffic that uses it.
 func (d *Director) watchReach(ctx context.Context) {
 	timer := d.Pulse.Timer()
 	defer timer.Stop()
-	var c *config.Config
+	defer d.SampleTraffic(ctx, nil, nil)
+	var c, sampled *config.Config
+	var networks []netip.Prefix
 	for d.do(ctx, func() { c = d.index.Config }) == nil {
+		r := reach.Reading{Default: make(map[vrrp.Family]*netif.Route), Used: d.SampleTraffic(ctx, sampled, networks)}
 		began := time.Now()
-		r := reach.Reading{Default: make(map[vrrp.Family]bool)}
 		for _, family := range []vrrp.Family{vrrp.IPv4, vrrp.IPv6} {
-			_, err := d.Host.RouteTo(ctx, netif.RemoteAddress(family == vrrp.IPv6))
-			if err == nil || errors.Is(err, syscall.ENETUNREACH) { // a route that rejects the address is there on purpose
-				r.Default[family] = err == nil
+			route, err := d.Host.RouteTo(ctx, netif.RemoteAddress(family == vrrp.IPv6))
+			if err == nil {
+				r.Default[family] = &route
+			} else if errors.Is(err, syscall.ENETUNREACH) { // a route that rejects the address is there on purpose
+				r.Default[family] = nil
 			}
 		}
 		r.Tables, _ = d.Host.SourceTables(ctx, c.VIPs()) // without them, only the main table is compared
-		pause := routeEvery
-		if len(r.Tables) > 0 {
-			pause = max(pause, routeShare*time.Since(began))
-		}
-		_ = d.do(ctx, func() { // only fails if the director is exiting
+		took, pause := time.Since(began), routeEvery
+		err := d.do(ctx, func() {
 			v := d.view(time.Now())
 			r.Links = d.otherNetworks()
-			d.reach.See(v.Now, v.Config, r, func(block *config.VRRP) bool { return v.RoleOf(block).Holds() })
+			d.reach.See(v.Now, v.Config, r, v.RoleOf, v.Alive())
+			d.tracking.stale = d.tracking.stale || !maps.Equal(v.Reach.Lacks, d.reach.Lacks)
+			switch {
+			case !d.reach.InDoubt:
+				sampled = nil
+				return
+			case sampled == nil:
+				pause = 0 // we only see short connections from the first sample on
+			default:
+				pause = trafficEvery
+			}
+			sampled, networks = v.Config, nil
+			for a := range d.links.addresses {
+				networks = append(networks, a.Prefix)
+			}
 		})
+		if err != nil {
+			return // the director is exiting
+		}
+		if len(r.Tables) > 0 {
+			pause = max(pause, routeShare*took)
+		}
 		if alarm.Sleep(ctx, timer, pause) != nil {
 			return
 		}

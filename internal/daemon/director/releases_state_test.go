@@ -13,6 +13,7 @@ import (
 	"github.com/haldir-lb/haldir/internal/daemon/elections"
 	"github.com/haldir-lb/haldir/internal/daemon/verdictwatch"
 	"github.com/haldir-lb/haldir/internal/testutil/testenv"
+	"github.com/haldir-lb/haldir/vrrp"
 	"github.com/haldir-lb/haldir/vrrp/vrrptest"
 )
 
@@ -78,6 +79,28 @@ func TestTroublesOfEarlierReleasesAreResumed(t *testing.T) {
 			n.onLoop(func() { got = n.director.peerTable.verdict.Troubles() })
 			if len(got) == 0 || !maps.Equal(got, recorded.Troubles) {
 				t.Errorf("the reported troubles are %v, want %v", got, recorded.Troubles)
+			}
+		})
+	})
+}
+
+// A node is upgraded without its default route, and hears no other node to compare it with.
+func TestLostRouteOfEarlierReleasesIsResumed(t *testing.T) {
+	testenv.StorySince(t, "0.13.0", "lost-route", func(t *testing.T, story string) {
+		synctest.Test(t, func(t *testing.T) {
+			n := newRecordedNode(t, vrrptest.NewLAN(), story, "lvs1")
+			n.setRoute("")
+			n.start()
+			settle(3 * election)
+			n.killDirector()
+			_ = n.endDirector()
+			saved := testenv.Recorded(t, story, "run", "lacks.json")
+			testenv.Must(t, os.WriteFile(filepath.Join(n.runDir, "lacks.json"), saved, 0o600))
+			n.startDirector()
+			n.reportLinks()
+			settle(givesWayWithin)
+			if got := n.priority(); got != vrrp.LastResort {
+				t.Errorf("the priority is %d, want that of a last resort", got)
 			}
 		})
 	})

@@ -7,10 +7,14 @@ import (
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
 
-// lostRoutes returns the default routes that a node lacks although another node has them.
+// lostRoutes returns the default routes that a node lacks although another node has them. They only count if
+// they're in use, or have vanished from that node.
 func (r Router) lostRoutes(member Member) []string {
 	return slicesx.Filter(member.LostRoutes.All(), func(route string) bool {
-		return slices.ContainsFunc(r.Members, func(other Member) bool { return other.DefaultRoutes.Has(route) })
+		has := func(m Member) bool { return m.DefaultRoutes.Has(route) }
+		uses := func(m Member) bool { return m.UsedRoutes.Has(route) }
+		counts := member.VanishedRoutes.Has(route) || slices.ContainsFunc(r.Members, uses)
+		return counts && slices.ContainsFunc(r.Members, has)
 	})
 }
 
@@ -24,14 +28,14 @@ func (f Facts) cutOff(n Node) (all []string) {
 	return all
 }
 
-// downOnlyIn returns the networks that are down in the first list and up in the second. If two nodes have the same
-// address, as with docker0, each of them has a network of its own.
+// downOnlyIn returns the networks in use that are down in the first list and up in the second. If two nodes have the
+// same address, as with docker0, each of them has a network of its own.
 func downOnlyIn(own, others []peermsg.Network) (all []string) {
 	for _, n := range own {
 		shares := func(o peermsg.Network) bool {
 			return o.Address.Masked() == n.Address.Masked() && o.Address != n.Address
 		}
-		isUp := func(o peermsg.Network) bool { return !o.Down && shares(o) }
+		isUp := func(o peermsg.Network) bool { return !o.Down && shares(o) && (n.Used || o.Used) }
 		if n.Down && slices.ContainsFunc(others, isUp) {
 			all = append(all, n.Address.Masked().String())
 		}

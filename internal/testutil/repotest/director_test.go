@@ -52,7 +52,7 @@ func TestStateMachinesHaveNoGoroutineClockOrFile(t *testing.T) {
 func TestOnlyEligibilityJudgesAReport(t *testing.T) {
 	fields := []string{
 		"Lack", "OpenPorts", "ClosedPorts", "UsedPorts", "NeededPorts", "MissingPorts", "HungPorts",
-		"DefaultRoutes", "LostRoutes",
+		"DefaultRoutes", "LostRoutes", "UsedRoutes", "VanishedRoutes",
 	}
 	deciders := []string{"policy", "elections", "handover", "resource", "linger", "reload", "pairsync", "splitbrain"}
 	forEachSelector(t, func(f *file, name, where string) {

@@ -107,6 +107,7 @@ func TestClockIsReadInLoopsOnly(t *testing.T) {
 		"internal/daemon/clientwatch/queues.go":  true,
 		"internal/daemon/clientwatch/usage.go":   true,
 		"internal/daemon/clientwatch/watcher.go": true,
+		"internal/daemon/reach/traffic.go":       true,
 	}
 	shells := []string{
 		"internal/lab", "test", "internal/supervisor", "internal/daemon/director", "internal/daemon/apply",
