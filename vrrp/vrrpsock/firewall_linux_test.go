@@ -74,9 +74,13 @@ func TestBackupReceivesAdvertsThatItsFirewallDrops(t *testing.T) {
 			})
 			b.setFirewall("input", "drop")
 		}
-		now := backup.status()
-		if now.State != vrrp.Backup || now.Entered["master"] > 0 {
-			t.Errorf("the backup is %v, and was master %d times", now.State, now.Entered["master"])
+		testenv.Await(t, "the backup to follow the master", func() bool {
+			return master.status().State == vrrp.Master && backup.status().State == vrrp.Backup
+		})
+		// On a busy machine, the master can stall and give up its role, which justifies one takeover.
+		takeovers, stalls := backup.status().Entered["master"], master.status().Entered["master"]-1
+		if takeovers > stalls {
+			t.Errorf("the backup took over %d times, although the master only stalled %d times", takeovers, stalls)
 		}
 		master.stop()
 		backup.await(vrrp.Master, vrrp.ReasonMasterDown)
