@@ -183,3 +183,14 @@ func TestTrackersOfASyncGroupAreListedOnce(t *testing.T) {
 		t.Errorf("got\n%s\nwant the tracker once, and a reference to it", text)
 	}
 }
+
+func TestCheckDoesNotPromiseAProxyALingerThatCannotWork(t *testing.T) {
+	const proxy = "[[vrrp]]\nname = 'web'\ninterface = 'eth0'\nrouter_id = 1\npriority = { web1 = 150, web2 = 100 }\n" +
+		"addresses = ['192.0.2.100/24']\nproxy = { ports = [80] }"
+	for _, mayLinger := range []bool{true, false} {
+		text := checkTextOn(t, "web1", proxy, mayLinger)
+		if strings.Contains(text, "connections survive") != mayLinger || strings.Contains(text, "can't linger") == mayLinger {
+			t.Errorf("with mayLinger %v:\n%s", mayLinger, text)
+		}
+	}
+}
