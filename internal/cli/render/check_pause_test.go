@@ -15,7 +15,8 @@ func TestCheckNamesThePriceOfMaxPause(t *testing.T) {
 		time.Second:            "has no effect",
 	}
 	for interval, want := range byInterval {
-		if got := describePause(config.VRRP{Interval: interval, MaxPause: 2 * time.Second}); !strings.Contains(got, want, func() bool { return true }) {
+		got := describePause(config.VRRP{Interval: interval, MaxPause: 2 * time.Second}, func() bool { return true })
+		if !strings.Contains(got, want) {
 			t.Errorf("at an interval of %v: %q, want %q", interval, got, want)
 		}
 	}
