@@ -408,6 +408,22 @@ func TestVanishedRouteLowersThePriorityWithoutStatusMessages(t *testing.T) {
 	})
 }
 
+func TestRouteFromTheVIPMayLeaveWithIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startCompared(t, nil)
+		defer p.end()
+		old := p.nodes["lvs1"]
+		fromVIP := netif.Route{Interface: old.config.VRRP[0].Interface, Source: old.config.VIPs()[0]}
+		locked(&old.host.Mu, func() { old.host.Route = func(netip.Addr) (netif.Route, error) { return fromVIP, nil } })
+		settle(routeEvery)
+		_, err := old.director.backend.Failover(p.Context(), api.FailoverRequest{})
+		testenv.Must(t, err)
+		p.setDefaultRoute("lvs1", true)
+		settle(givesWayWithin)
+		p.wantState("after the handover", api.PairOK)
+	})
+}
+
 func TestBackupNeedsARouteThatItHasHadWithoutTheVIP(t *testing.T) {
 	testenv.Simulation(t)
 	synctest.Test(t, func(t *testing.T) {

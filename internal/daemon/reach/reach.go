@@ -80,6 +80,7 @@ func (r route) String() string {
 type history struct {
 	workedAt  time.Time // zero if it has never worked
 	forVIPs   bool      // it last went through a VIP's interface, or was in the VIP's own table
+	fromVIP   bool      // its source address was a VIP, so the kernel removes it with that VIP
 	lost      bool      // it has been missing for LostAfter
 	permanent bool      // it has been there long after the VIP left
 }
@@ -147,11 +148,11 @@ func (w *Watch) See(
 			case found.exists:
 				have = append(have, name)
 				longAfterVIP := !role.Holds() && !role.Since.IsZero() && now.Sub(role.Since) > followTime
-				h = history{workedAt: now, forVIPs: found.forVIPs, permanent: h.permanent || longAfterVIP}
+				h = history{workedAt: now, forVIPs: found.forVIPs, fromVIP: found.fromVIP, permanent: h.permanent || longAfterVIP}
 			// If the route may arrive with the VIP, its time only starts at a takeover. But once it has been missing on the
 			// master, it stays missing until we see it.
-			case routeMayFollow && !h.permanent && !role.Holds() && !h.lost:
-				h = history{workedAt: now}
+			case (routeMayFollow || h.fromVIP) && !h.permanent && !role.Holds() && !h.lost:
+				h = history{workedAt: now, fromVIP: h.fromVIP}
 			case h.isLost(now):
 				h.lost = true
 				lost = append(lost, name)
@@ -218,7 +219,7 @@ func (w ways) addFindings(f Findings) {
 // foundRoute is the state of a route in one reading.
 type foundRoute struct {
 	route
-	exists, forVIPs bool // see history.forVIPs
+	exists, forVIPs, fromVIP bool // see history
 }
 
 // routesOf returns the state of each default route that replies from a block's VIPs may need.
@@ -231,10 +232,11 @@ func (r Reading) routesOf(v *config.VRRP) (all []foundRoute) {
 		main := r.Default[family]
 		if len(own) > 0 {
 			forVIPs := main != nil && slices.Contains(v.Interfaces(), main.Interface)
-			all = append(all, foundRoute{route{family, false}, main != nil || inTable, forVIPs})
+			fromVIP := main != nil && slices.Contains(own, main.Source)
+			all = append(all, foundRoute{route{family, false}, main != nil || inTable, forVIPs, fromVIP})
 		}
 		if len(tables) > 0 {
-			all = append(all, foundRoute{route{family, true}, inTable, true})
+			all = append(all, foundRoute{route: route{family, true}, exists: inTable, forVIPs: true})
 		}
 	}
 	return all
