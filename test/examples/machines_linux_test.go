@@ -29,7 +29,8 @@ var (
 )
 
 // TestMachines takes a pair through the production page, the routine commands of its hosts, an upgrade, a power cut and
-// deployments. The nodes and the real servers are whole machines. test/scripts/test-machines runs it.
+// deployments, and builds the README's cluster. The nodes and the real servers are whole machines.
+// test/scripts/test-machines runs it.
 func TestMachines(t *testing.T) {
 	systems := []system{withNetworkManager, withNetplan}
 	if *swapFlag {
@@ -47,6 +48,9 @@ func TestMachines(t *testing.T) {
 			p.cutPower()
 			p.deploy()
 		})
+	}
+	if !*bareFlag {
+		t.Run("README", func(t *testing.T) { newProduction(t, "DR", withNetplan).followReadme() })
 	}
 }
 
@@ -395,6 +399,7 @@ func (p *production) leaveToUser() {
 	signal.Notify(interrupt, os.Interrupt)
 	defer signal.Stop(interrupt)
 	fmt.Printf("This opens a shell on monitor, where ssh reaches web1, web2, rs1 and rs2:\n\n\t%s bash\n\n"+
-		"Ctrl-C here, or kill -INT %d, removes the machines.\n", strings.Join(p.monitor.Enter(), " "), os.Getpid())
+		"A machine that you reboot stays off. Ctrl-C here, or kill -INT %d, removes the machines.\n",
+		strings.Join(p.monitor.Enter(), " "), os.Getpid())
 	<-interrupt
 }
