@@ -283,7 +283,8 @@ func describeNode(d api.DirectorStatus, release string) string {
 		version = "haldir " + d.Release
 	}
 	switch {
-	case d.Sharing == nil, d.Sharing.Problem == api.PartnerSilent: // its key is unknown
+	case d.Sharing == nil, d.Sharing.Problem == api.PartnerSilent, d.Sharing.Problem == api.PartnerNotAsked:
+		// its key is unknown
 	case d.Sharing.Problem == "":
 		key = "pair key in use"
 	default:

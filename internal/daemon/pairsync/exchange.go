@@ -28,8 +28,8 @@ const (
 
 // Values of api.Partnership.Problem for a node that this one couldn't sync with.
 const (
-	silent   = api.PartnerSilent           // the node is away: it has stopped or isn't sending status messages
-	notAsked = "it has not been asked yet" // the sync with the node didn't finish in time
+	silent   = api.PartnerSilent   // the node is away: it has stopped or isn't sending status messages
+	notAsked = api.PartnerNotAsked // the sync with the node didn't finish in time
 )
 
 // Run syncs with the other nodes every ExchangeInterval and after each call to Wake, until ctx is done.
