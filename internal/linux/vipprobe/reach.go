@@ -107,8 +107,10 @@ func judge(got replies, err error, virtual netip.Addr) healthcheck.Result {
 	case got.routed || got.fromOther || got.incomplete:
 		return healthcheck.Result{Outcome: healthcheck.Moot}
 	}
+	const remedy = "run haldir join there with a token from haldir token, " +
+		"or copy the current config there and run systemctl reload-or-restart haldir-realserver"
 	detail := fmt.Sprintf("the server does not accept packets for %s, probably because it lacks that address%s",
-		virtual, phrase.Remedy("copy the current config there, and run systemctl reload-or-restart haldir-realserver"))
+		virtual, phrase.Remedy(remedy))
 	return healthcheck.Result{
 		Outcome: healthcheck.Fail,
 		Reason:  healthcheck.ReasonVIP,
