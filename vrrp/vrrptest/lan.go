@@ -24,6 +24,7 @@ type LAN struct {
 	mu         sync.Mutex // guards the following fields and the hosts
 	hosts      []*Host
 	delay      time.Duration
+	underway   []func() // each delivers a delayed datagram, oldest first
 	lose       func(from, to string) bool
 	loseFamily func(from, to string, family vrrp.Family) bool
 	copies     int
@@ -150,10 +151,13 @@ func (l *LAN) transmit(to *Host, d vrrp.Datagram) {
 	}
 	later := d
 	later.Payload = slices.Clone(d.Payload)
+	// Timers that expire together fire in any order, but a switch doesn't reorder datagrams.
+	l.underway = append(l.underway, func() { to.deliver(&later) })
 	time.AfterFunc(l.delay, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		to.deliver(&later)
+		l.underway[0]()
+		l.underway = l.underway[1:]
 	})
 }
 
