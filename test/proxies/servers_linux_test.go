@@ -76,7 +76,7 @@ ProxyPass / http://BACKEND/ flushpackets=on
 		name: "varnish", process: "varnishd",
 		start: "varnishd -F -a :80 -f /etc/proxy.conf -s malloc,16m -l 2m " +
 			"-p listen_depth=16 -p thread_pools=1 -p thread_pool_min=20 -p thread_pool_max=80",
-		reload:    "varnishadm vcl.load next /etc/proxy.conf; varnishadm vcl.use next",
+		reload:    "varnishadm -t 60 vcl.load next /etc/proxy.conf; varnishadm vcl.use next",
 		otherLogs: "varnishncsa -d",
 		config: `vcl 4.1;
 backend default { .host = "BACKEND"; }
