@@ -167,7 +167,7 @@ var columns = []column{
 			return
 		}
 		// The firewall may also drop the packets of the connections that linger behind it.
-		cost := judge.Cost{Outage: afterClosing, Through: c.serversBehind(c.master), Drains: true, Drops: true}
+		cost := judge.Cost{Outage: afterClosing, Through: c.serversBehind(c.master), Drains: true}
 		c.failure(name, cost, c.on(c.backup).but(judge.Exposed).within(afterClosing), closeIt)
 		c.recovery("it is opened", c.on(c.backup), openIt)
 		c.failback()

@@ -119,13 +119,6 @@ func TestDrainingConnectionsMayWaitForTheRepair(t *testing.T) {
 	expect(t, harm(reset(20*s, 20*s, 21*s), steps...), Prompt, "busy: reset")
 }
 
-func TestDroppedConnectionsMayWaitForTheirNextRetransmission(t *testing.T) {
-	steps := []Step{failure("close", 10*s), step("open", Recovery, 30*s)}
-	steps[0].Cost.Drains, steps[0].Cost.Drops = true, true
-	expectNone(t, harm(reset(9*s, 10*s, 50*s), steps...))
-	expect(t, harm(reset(9*s, 10*s, 60*s), steps...), Prompt, "has waited for 50s")
-}
-
 func TestFlowThatMovesMayLoseOneDatagram(t *testing.T) {
 	drain := step("drain", Planned, 10*s)
 	lost := reset(11*s, 11*s, 13*s)

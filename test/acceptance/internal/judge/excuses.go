@@ -16,7 +16,6 @@ type excuse struct {
 	kept       time.Duration // as in Cost
 	lost       string        // as in Cost
 	waitsUntil Moment        // for how long a covered connection may wait beyond the period; see Cost.Drains
-	drops      bool          // as in Cost
 }
 
 func (r Record) excuses() (all []excuse) {
@@ -39,7 +38,6 @@ func (r Record) excuseOfStep(i int) excuse {
 		affects: func(server string) bool { return slices.Contains(s.Cost.Through, server) },
 		kept:    s.Cost.Kept,
 		lost:    s.Cost.Lost,
-		drops:   s.Cost.Drops,
 	}
 	if s.Cost.Drains {
 		x.waitsUntil = r.repairOf(i)
@@ -97,14 +95,10 @@ func (x excuse) spares(e Exchange) bool {
 
 // lastAttempt returns when a covered exchange gets its first chance after the period.
 func (x excuse) lastAttempt(e Exchange) Moment {
-	lostUntil := x.Until
-	if x.drops && !e.Opens {
-		lostUntil = max(lostUntil, x.waitsUntil)
-	}
-	if e.Began >= lostUntil {
+	if e.Began >= x.Until {
 		return max(e.Began, x.waitsUntil)
 	}
 	// TCP doubles its pauses, so the next attempt may take as long as the client has waited already.
-	waited := lostUntil - max(e.Began, x.From)
-	return max(lostUntil+waited, x.waitsUntil)
+	waited := x.Until - max(e.Began, x.From)
+	return max(x.Until+waited, x.waitsUntil)
 }

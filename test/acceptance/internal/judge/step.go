@@ -42,8 +42,6 @@ type Cost struct {
 	Lost string
 	// Drains is true if such a connection may also wait for the next step, because the pool does not cut it.
 	Drains bool
-	// Drops is true if its packets are lost while it drains, so that it only resumes with a later retransmission.
-	Drops bool
 	// Delay is how much later each answer may come, up to the end of the next step.
 	Delay time.Duration
 	// MovesFlows is true if UDP flows change their server, which may cost the datagram that is under way.
