@@ -58,7 +58,7 @@ func startRetired(t *testing.T, next string) *pairOfNodes {
 	two := p.nodes["lvs2"]
 	two.writeConfig(next)
 	if result := two.reconfigure(api.ReconfigureRequest{Pair: true}); !result.Applied || len(result.Nodes) != 1 {
-		t.Errorf("%+v, want the change to be applied on lvs2 alone", result)
+		t.Errorf("%+v, want the change to be applied only on lvs2", result)
 	}
 	p.confirm("lvs2")
 
