@@ -39,6 +39,32 @@ func TestOnlyFailuresCountAsUnplannedMoves(t *testing.T) {
 	}
 }
 
+// A node that has just left maintenance can lose its master before it hears an advert.
+func TestTakeoverWithoutAnAdvertIsAFailureIfAMasterHadReported(t *testing.T) {
+	tests := map[string]struct {
+		report peermsg.Router
+		ago    time.Duration // when this node became a backup
+		from   string
+		want   journal.MoveKind
+	}{
+		"the master dies":       {peermsg.Router{State: "master"}, time.Second, "lvs1", journal.MoveFailure},
+		"it had died long ago":  {peermsg.Router{State: "master"}, time.Minute, "", journal.MoveStart},
+		"both nodes just start": {peermsg.Router{State: "backup"}, time.Second, "", journal.MoveStart},
+	}
+	for name, test := range tests {
+		logger := newTestLogger(t)
+		logger.hear(test.report, false /* maintenance */)
+		backup := desired.Role{State: vrrp.Backup, Since: start.Add(test.ago)}
+		logger.v.Now = backup.Since.Add(4 * time.Second)
+		takeover := vrrp.Transition{Router: "edge", From: vrrp.Backup, To: vrrp.Master, Reason: vrrp.ReasonMasterDown}
+		logger.Transition(takeover, backup, Intent{}, logger.v.Now)
+		events := logger.Advance(logger.v)
+		if len(events) != 1 || events[0].Move.Kind != test.want || events[0].Move.From != test.from {
+			t.Errorf("%s: %+v, want one move of the kind %s from %q", name, events, test.want, test.from)
+		}
+	}
+}
+
 func TestFlapping(t *testing.T) {
 	tests := map[string]struct {
 		minutesAgo []time.Duration
