@@ -25,7 +25,17 @@ var (
 	afterDNAT  = place{unix.NF_INET_PRE_ROUTING, *nftables.ChainPriorityNATDest + 1}
 	// atInput comes after the rp_filter check and before the firewall's input chain.
 	atInput = place{unix.NF_INET_LOCAL_IN, *nftables.ChainPriorityRaw}
+	// afterFirewall comes after that chain and just before IPVS.
+	afterFirewall = place{unix.NF_INET_LOCAL_IN, *nftables.ChainPriorityNATSource - 3}
 )
+
+// delivery returns the place at which a segment counts as delivered to this host.
+func (h Hidden) delivery() place {
+	if h.Firewalled {
+		return afterFirewall
+	}
+	return atInput
+}
 
 // counterChain is an nftables chain that counts the TCP segments for a hidden VIP at one place in netfilter:
 //
@@ -65,7 +75,7 @@ func Received(h Hidden) (uint64, error) {
 	// Read in the order of the hooks. Otherwise a segment that arrives in between would count as translated.
 	all, errAll := h.counterAt(beforeDNAT).read()
 	untranslated, errUntranslated := h.counterAt(afterDNAT).read()
-	local, errLocal := h.counterAt(atInput).read()
+	local, errLocal := h.counterAt(h.delivery()).read()
 	if err := errors.Join(errAll, errUntranslated, errLocal); err != nil {
 		return 0, err
 	}

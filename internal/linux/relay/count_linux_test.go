@@ -30,18 +30,27 @@ func TestOldMasterCountsOnlyTheSegmentsThatItAccepts(t *testing.T) {
 		s.run(s.client, "nft", `table netdev lossy { chain c { type filter hook ingress device port2 priority 0;
 			ip saddr 192.0.2.9 drop; }; }`)
 	}
-	tests := map[string]struct {
-		setUp, obstruct func(*segment)
-		arrive          bool
-	}{
-		"socket":          {nothing, nothing, true},
-		"destination NAT": {translate, nothing, true},
-		"filtered port":   {nothing, filterPort, false},
-		"rp_filter":       {nothing, filterPath, false},
+	firewall := func(rules string) func(*segment) {
+		return func(s *segment) {
+			s.run(s.servers[1], "nft", "table inet fw { chain c { type filter hook input priority 10; "+rules+"; }; }")
+		}
 	}
-	hidden := Hidden{Address: vip, In: "eth0"}
+	closePort := firewall("tcp dport 80 drop")
+	tests := map[string]struct {
+		setUp, obstruct    func(*segment)
+		firewalled, arrive bool
+	}{
+		"socket":                {nothing, nothing, false, true},
+		"destination NAT":       {translate, nothing, false, true},
+		"filtered port":         {nothing, filterPort, false, false},
+		"rp_filter":             {nothing, filterPath, false, false},
+		"stray segments":        {nothing, closePort, false, true},
+		"closed port":           {nothing, closePort, true, false},
+		"closed to new clients": {firewall("ct state established accept"), closePort, true, true},
+	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
+			hidden := Hidden{Address: vip, In: "eth0", Firewalled: test.firewalled}
 			s := newSegment(t)
 			test.setUp(s)
 			s.sendTo(1)

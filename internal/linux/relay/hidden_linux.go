@@ -103,7 +103,7 @@ func hiddenTables(all []Hidden, requests requestPolicy, tracks bool) (arp, inet 
 			inet.Chains = append(inet.Chains, h.dropChain())
 		}
 		if h.In != "" {
-			for _, at := range []place{beforeDNAT, afterDNAT, atInput} {
+			for _, at := range []place{beforeDNAT, afterDNAT, h.delivery()} {
 				inet.Chains = append(inet.Chains, h.counterAt(at).chain())
 			}
 			inet.Chains = append(inet.Chains, h.refusalsChain())
