@@ -1,11 +1,13 @@
 package examples
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -152,11 +154,15 @@ func (r routers) watchGateway() (stop func()) {
 		for {
 			// The timeout lets TCP repeat a SYN that was lost while the VIP moved.
 			conn, err := r.client.Dial(net.Dialer{Timeout: 2500 * time.Millisecond}, "tcp", "10.0.0.1:53")
-			if err != nil {
+			switch {
+			case err == nil:
+				_ = conn.Close()
+			case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+				// The gateway accepted the connection, and then the VIP moved before Dial returned.
+			default:
 				result <- err
 				return
 			}
-			_ = conn.Close()
 			select {
 			case <-ticker.C:
 			case <-stopped:
