@@ -4,14 +4,12 @@ import (
 	"context"
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/haldir-lb/haldir/internal/config"
 	"github.com/haldir-lb/haldir/internal/doctor"
 	"github.com/haldir-lb/haldir/internal/doctor/facts"
 	"github.com/haldir-lb/haldir/internal/linux/netif"
-	"github.com/haldir-lb/haldir/internal/linux/nldump"
 	"github.com/haldir-lb/haldir/internal/linux/tcpconn"
 	"github.com/haldir-lb/haldir/internal/util/slicesx"
 )
@@ -96,10 +94,6 @@ func (n *needs) hear(now time.Time, peers FromPeers) map[string][]string {
 func (n *needs) learn(
 	ctx context.Context, all map[string]doctor.Ports, held map[string]bool, c *config.Config, listeners []facts.Listener,
 ) {
-	owners := sync.OnceValue(func() map[tcpconn.Listener]nldump.Owner {
-		owners, _ := tcpconn.Owners(ctx) // without them, we learn nothing
-		return owners
-	})
 	for at, seen := range n.sightings {
 		if seen.count < minSightings {
 			continue
@@ -107,8 +101,9 @@ func (n *needs) learn(
 		delete(n.sightings, at)
 		for _, v := range c.Blocks() {
 			canCompare := held[v.Name] && slices.Contains(v.VIPs(), at.Addr()) && listensOnBackups(at, listeners, c.VIPs())
-			if canCompare && sharesOwner(owners(), at.Port(), doctor.TrackedPorts(c, v)) {
-				key := blockPort{v.Name, doctor.PortName(at.Port(), "tcp")}
+			key := blockPort{v.Name, doctor.PortName(at.Port(), "tcp")}
+			known := n.ports[key].served // which saves looking at every process again
+			if canCompare && (known || tcpconn.SameServer(ctx, at.Port(), doctor.TrackedPorts(c, v))) {
 				n.ports[key] = need{confirmed: seen.last, served: true}
 				p := all[v.Name]
 				p.AddNeeded(key.port)
@@ -127,20 +122,6 @@ func (n *needs) learn(
 			all[key.block] = p
 		}
 	}
-}
-
-// sharesOwner reports whether a port belongs to the same server as one of the tracked ports.
-func sharesOwner(owners map[tcpconn.Listener]nldump.Owner, port uint16, tracked []uint16) bool {
-	isTracked := make(map[nldump.Owner]bool)
-	for l, owner := range owners {
-		isTracked[owner] = isTracked[owner] || slices.Contains(tracked, l.Port)
-	}
-	for l, owner := range owners {
-		if l.Port == port && isTracked[owner] {
-			return true
-		}
-	}
-	return false
 }
 
 // listensOnBackups reports whether a server that listens at a VIP and port would do so without the VIP too. One with a
