@@ -128,8 +128,9 @@ func (d *demo) playScene(ctx context.Context, s scene) (outcome, error) {
 	}
 
 	d.recorder.step(s.title, s.step, s.timers, s.budget(), d.Spec.requests(s.budget()))
+	var frozenFor time.Duration
 	if s.freeze > 0 {
-		err = d.Node(s.step.Node).freeze(ctx, s.freeze)
+		frozenFor, err = d.Node(s.step.Node).freeze(ctx, s.freeze)
 	} else {
 		err = d.Perform(ctx, s.step)
 	}
@@ -141,6 +142,10 @@ func (d *demo) playScene(ctx context.Context, s scene) (outcome, error) {
 	}
 
 	o.downloads = downloads.Count(time.Now())
+	if o.broken() > 0 && frozenFor > d.Spec.Lab.MaxPause {
+		return o, fmt.Errorf("the downloads broke, because this machine was so busy that the freeze lasted %s, "+
+			"which is longer than max_pause", formatOutage(frozenFor))
+	}
 	if o.status, err = d.Node(s.master).verdict(ctx, !s.leavesNoBackup); err != nil {
 		return o, err
 	}

@@ -47,9 +47,15 @@ func (n *Node) signal(role supervisor.Role, sig syscall.Signal) (int, error) {
 	return pid, nil
 }
 
-// freeze simulates a pause of the machine, in which haldir does not run and no packet passes.
-func (n *Node) freeze(ctx context.Context, length time.Duration) error {
-	return errors.Join(n.BeginFreeze(), syncx.Sleep(ctx, length), n.EndFreeze())
+// freeze simulates a pause of the machine, in which haldir does not run and no packet passes. On a busy host, it can
+// last longer than asked, so it returns the real length.
+func (n *Node) freeze(ctx context.Context, length time.Duration) (lasted time.Duration, err error) {
+	err = n.withDaemon(func(port freeze.Port, pids []int) error {
+		began := time.Now()
+		defer func() { lasted = time.Since(began) }()
+		return errors.Join(freeze.Begin(port, pids), syncx.Sleep(ctx, length-time.Since(began)), freeze.End(port, pids))
+	})
+	return lasted, err
 }
 
 // BeginFreeze pauses the machine until EndFreeze: haldir does not run and no packet passes.
