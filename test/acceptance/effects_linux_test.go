@@ -65,9 +65,10 @@ func (e effect) unserved() effect {
 	return e
 }
 
-// afterProxyFailure returns the health of a pair whose backup has no proxy.
+// afterProxyFailure returns the health of a pair whose backup has no proxy. Clients that wait for a hung one show that
+// it's broken, whatever the trackers are.
 func (r recipe) afterProxyFailure() judge.Health {
-	if r.onlyScript() {
+	if r.onlyScript() && !r.hangs {
 		return judge.Impaired
 	}
 	return judge.Exposed

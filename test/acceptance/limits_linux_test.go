@@ -46,7 +46,7 @@ var limits = []limit{
 		footnote: "The address stays with the closed port, and no client connects.",
 	},
 	{
-		columns:  "server-dies server-hangs proxy-loop failover-dies master-closed backup-closed",
+		columns:  "server-dies proxy-loop failover-dies master-closed backup-closed",
 		fits:     recipe.onlyScript,
 		footnote: "With only a script, haldir misses a closed port, and its verdict counts on a backup without a proxy.",
 	},
