@@ -21,11 +21,6 @@ var (
 // parallelCells is how many cells run at a time. They mostly wait.
 const parallelCells = 16
 
-// releasePlays is how often the last release may play a cell before we conclude that it doesn't have a flaw. If the old
-// config's check times out in a slow backend, both versions excuse that whenever they happen to find the next check in
-// the accept queue, which is about every other time.
-const releasePlays = 8
-
 type cell struct {
 	server    server
 	event     event
@@ -102,18 +97,9 @@ func (c cell) judge(t *testing.T, current, released string) string {
 	testenv.Program(t, c.server.process, c.server.process)
 	row := c.String() + "\t" + c.play(t, "proxy", version{program: current}, func(flaw) bool { return false }).String()
 	if released != "" {
-		playRelease := func() outcome {
-			return c.play(t, "released", version{released, true}, func(flaw) bool { return true })
-		}
-		before, plays := playRelease(), 1
-		allowed := func(f flaw) bool {
-			for ; !slices.Contains(before.flaws, f) && plays < releasePlays; plays++ {
-				before = playRelease()
-			}
-			return slices.Contains(before.flaws, f)
-		}
-		after := c.play(t, "old", version{current, true}, allowed)
-		row += fmt.Sprintf("\t%v\t%v", after, before)
+		before := c.play(t, "released", version{released, true}, func(flaw) bool { return true })
+		allowed := func(f flaw) bool { return slices.Contains(before.flaws, f) }
+		row += fmt.Sprintf("\t%v\t%v", c.play(t, "old", version{current, true}, allowed), before)
 	}
 	return row + "\n"
 }

@@ -34,7 +34,7 @@ type pair struct {
 	web1, web2 *node
 	clients    *clients
 
-	delay    atomic.Int64 // how long web1's backend takes to answer
+	delay    atomic.Int64 // how long the backend takes to answer
 	contacts atomic.Int64 // the connections and requests that have reached the backend
 	flaws    []flaw
 }
@@ -126,9 +126,7 @@ func (p *pair) newNode(number int, outside *testsite.Host) *node {
 // answer sends a line with the node's name, or keeps sending them for a stream.
 func (p *pair) answer(w http.ResponseWriter, r *http.Request, name string) {
 	if r.URL.Path != streamPath {
-		if name == "web1" { // if both were slow, chance would decide whose tracker fails first
-			_ = syncx.Sleep(r.Context(), time.Duration(p.delay.Load()))
-		}
+		_ = syncx.Sleep(r.Context(), time.Duration(p.delay.Load()))
 		fmt.Fprintln(w, name)
 		return
 	}
