@@ -1,13 +1,12 @@
 package examples
 
 import (
-	"errors"
 	"fmt"
+	"io"
 	"net"
 	"regexp"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -54,6 +53,8 @@ func newRouters(t *testing.T) routers {
 	return r
 }
 
+// acceptAll leaves it to the clients to close. If the VIP moved just as the server closed, the client's ACK would reach
+// the new master, whose reset can arrive before Dial has returned.
 func acceptAll(listener net.Listener) {
 	go func() {
 		for {
@@ -61,7 +62,10 @@ func acceptAll(listener net.Listener) {
 			if err != nil {
 				return
 			}
-			_ = conn.Close()
+			go func() {
+				_, _ = io.Copy(io.Discard, conn) // a move may reset it
+				_ = conn.Close()
+			}()
 		}
 	}()
 }
@@ -154,15 +158,11 @@ func (r routers) watchGateway() (stop func()) {
 		for {
 			// The timeout lets TCP repeat a SYN that was lost while the VIP moved.
 			conn, err := r.client.Dial(net.Dialer{Timeout: 2500 * time.Millisecond}, "tcp", "10.0.0.1:53")
-			switch {
-			case err == nil:
-				_ = conn.Close()
-			case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
-				// The gateway accepted the connection, and then the VIP moved before Dial returned.
-			default:
+			if err != nil {
 				result <- err
 				return
 			}
+			_ = conn.Close()
 			select {
 			case <-ticker.C:
 			case <-stopped:
