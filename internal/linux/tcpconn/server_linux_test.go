@@ -1,6 +1,7 @@
 package tcpconn
 
 import (
+	"errors"
 	"net"
 	"os"
 	"testing"
@@ -32,6 +33,25 @@ func TestProcessesWithTheSameOwnerAreDifferentServers(t *testing.T) {
 			if got := SameServer(t.Context(), port, []uint16{80}); got != want {
 				t.Errorf("port %d belongs to the server on port 80: %v", port, got)
 			}
+		}
+	})
+}
+
+func TestSandboxTellsServersApartByTheirOwner(t *testing.T) {
+	testenv.Root(t)
+	var ports []uint16
+	for range 2 {
+		listener, err := net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)})
+		testenv.Must(t, err)
+		ports = append(ports, uint16(listener.Addr().(*net.TCPAddr).Port))
+		file, err := listener.File()
+		testenv.Must(t, err)
+		startSuspended(t, file)
+		testenv.Must(t, errors.Join(file.Close(), listener.Close()))
+	}
+	inSandbox(t, func() {
+		if !SameServer(t.Context(), ports[0], ports[1:]) {
+			t.Error("ports with the same owner count as different servers, although their processes are hidden")
 		}
 	})
 }

@@ -58,15 +58,22 @@ func TestSuspendedServerServesNobody(t *testing.T) {
 	})
 }
 
-func TestSandboxFindsASuspendedServerByItsName(t *testing.T) {
-	testenv.Root(t)
-	_, flows := idleServer(t)
-	startSuspended(t)
+// inSandbox runs do without capabilities, which hides the open files of root's other processes.
+func inSandbox(t *testing.T, do func()) {
 	osthread.Do(func() {
 		var none [2]unix.CapUserData
 		if err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0]); err != nil {
 			t.Error(err)
 		}
+		do()
+	})
+}
+
+func TestSandboxFindsASuspendedServerByItsName(t *testing.T) {
+	testenv.Root(t)
+	_, flows := idleServer(t)
+	startSuspended(t)
+	inSandbox(t, func() {
 		for program, want := range map[string]bool{"sleep": true, "slee": false} {
 			if got := Suspended(t.Context(), flows, []string{program}); got != want {
 				t.Errorf("with a tracker for %q, the server is suspended: %v", program, got)
